@@ -11,9 +11,8 @@ from pydantic import TypeAdapter
 from sqlalchemy import Table, insert
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import audit_store as audit_log
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import audit_store, team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import (
@@ -27,14 +26,14 @@ from nanny_ops.control.db.tables.core import (
     patch_reports,
 )
 from nanny_ops.control.db.tables.patch import upkeep
-from nanny_ops.control.fleet import inventory
-from nanny_ops.control.scripts import scripts as script
+from nanny_ops.control.fleet import inventory as fleet_inventory
+from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.clock import micros, stamp, stamp_micros
 from nanny_ops.protocol.feature import FEATURES
 from nanny_ops.protocol.inventory import InventoryReport
 from nanny_ops.protocol.patch import PatchRequest
 
-TEAM = teams.DEFAULT
+TEAM = team_store.DEFAULT
 CLUSTERS, NODES, GUESTS = 10, 20, 15
 ORDERS, EVENTS, AUDITED, READINGS = 100_000, 500_000, 200_000, 200_000
 #: Packages known of each target; every fourth has an update, every twentieth a security update.
@@ -51,17 +50,19 @@ def fill(database: Database, now: datetime) -> None:
     The agents were last heard an hour ahead, so that none falls silent while its control plane is measured.
     """
     heard = now + timedelta(hours=1)
-    database.write_now(lambda tx: script.ship(tx, now))
+    database.write_now(lambda tx: scripts.ship(tx, now))
     enrolled = [_agent(cluster, node, heard) for cluster in range(CLUSTERS) for node in range(NODES)]
     for row in enrolled:
-        database.write_now(lambda tx, row=row: agents.add(tx, row))
+        database.write_now(lambda tx, row=row: agent_store.add(tx, row))
     for number, row in enumerate(enrolled):
         body = _report(number // NODES, number % NODES, heard)
         parsed, host = REPORT.validate_python(body), HostAgent(row.id, TEAM, row.hostname)
         database.write_now(
-            lambda tx, host=host, parsed=parsed, body=body: inventory.ingest(tx, host, parsed, body, heard)
+            lambda tx, host=host, parsed=parsed, body=body: fleet_inventory.ingest(tx, host, parsed, body, heard)
         )
-    scopes = database.read_now(lambda tx: {row.id: row.cluster_pk or "" for row in agents.page(tx, [TEAM], 999, 0)[0]})
+    scopes = database.read_now(
+        lambda tx: {row.id: row.cluster_pk or "" for row in agent_store.page(tx, [TEAM], 999, 0)[0]}
+    )
     targets = [
         (row.id, scopes[row.id], target)
         for number, row in enumerate(enrolled)
@@ -269,14 +270,14 @@ def _readings(known: set[str], now: int) -> Iterator[dict[str, Any]]:
 
 def _audited(now: int) -> Iterator[dict[str, Any]]:
     """Yield a whole chain of the audit log."""
-    prev, detail = audit_log.ZERO_HASH, json.dumps({"agent": "agent-c0n0", "mode": "dry-run", "target": "host"})
+    prev, detail = audit_store.ZERO_HASH, json.dumps({"agent": "agent-c0n0", "mode": "dry-run", "target": "host"})
     for seq in count(1):
         if seq > AUDITED:
             return
         who = ("system", "", "", "")
         about = ("patch.create", f"patch-{seq // 2:06}", TEAM, "", "")
-        row = audit_log.Row(seq, now - AUDITED + seq, *who, *about, detail, prev, "")
-        prev = audit_log.digest(row)
+        row = audit_store.Row(seq, now - AUDITED + seq, *who, *about, detail, prev, "")
+        prev = audit_store.digest(row)
         yield {**vars(row), "hash": prev}
 
 
@@ -284,4 +285,4 @@ def _seal(tx: Tx, now: int) -> None:
     """Let the log itself write its last entry, so that the head is signed."""
     newest = tx.connection.execute(audit.select().order_by(audit.c.seq.desc()).limit(1)).one()
     tx.shared[audit_head.name] = (newest.seq, newest.hash, True)
-    audit_log.append(tx, now, "bench.fill", "", TEAM, {})
+    audit_store.append(tx, now, "bench.fill", "", TEAM, {})

@@ -15,18 +15,16 @@ from statistics import median
 from benchmarks._figures import Figure, show
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import prepare
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.rollouts.store import rollout_store as rollout
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import run as schedule_run
-from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import tick as schedule_tick
-from nanny_ops.control.schedules.store import schedule_store as store
-from nanny_ops.control.windows import occurrence
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.store import START, Calendar
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PatchTerms
@@ -68,16 +66,20 @@ def _add_fleet(tx: Tx) -> None:
     for number in range(NODES):
         node, cluster = f"pve{number}", f"cluster{number // 10}"
         if number % 10 == 0:
-            proxmox.put(tx, proxmox.Cluster(cluster, TEAM, cluster, cluster, 10, 1, 1, {}, node, at, at), known=False)
-        agent = agents.Agent(node, TEAM, node, "debian", "debian", "13", "", "", "linux", [], "active", at)
-        agents.add(tx, replace(agent, cluster_pk=cluster))
-        inventory.put_reporter(tx, inventory.Reporter(node, TEAM, cluster, node, at, at, 2 * at), known=False)
+            proxmox_store.put(
+                tx, proxmox_store.Cluster(cluster, TEAM, cluster, cluster, 10, 1, 1, {}, node, at, at), known=False
+            )
+        agent = agent_store.Agent(node, TEAM, node, "debian", "debian", "13", "", "", "linux", [], "active", at)
+        agent_store.add(tx, replace(agent, cluster_pk=cluster))
+        inventory_store.put_reporter(
+            tx, inventory_store.Reporter(node, TEAM, cluster, node, at, at, 2 * at), known=False
+        )
         guest = partial(
-            proxmox.Guest, team_id=TEAM, scope=cluster, cluster_pk=cluster, kind="lxc", node=node, status="running",
+            proxmox_store.Guest, team_id=TEAM, scope=cluster, cluster_pk=cluster, kind="lxc", node=node, status="running",
             ostype="debian", body={}, reported_by=node, created_at=at, updated_at=at,
         )  # fmt: skip
         vmids = range(100 + number, 100 + GUESTS, NODES)
-        inventory.add_guests(
+        inventory_store.add_guests(
             tx, [guest(id=f"guest-{vmid}", vmid=vmid, name=f"ct{vmid}", tags=f"prod;app{vmid}") for vmid in vmids]
         )
 
@@ -88,15 +90,15 @@ def _add_schedules(tx: Tx) -> None:
     events = [(at + number * day, at + number * day + day // 12, "Patch night") for number in range(1000)]
     for request in PREVIEWS:
         calendar = Calendar(position=START, events=events, known_until=2 * at, refresh_at=2 * at)
-        window.create(tx, PERSON, request, NOW, [calendar] if request.calendar else [])
-    first, _ = schedule.draft(tx, PERSON, "", _request(), NOW)
+        window_service.create(tx, PERSON, request, NOW, [calendar] if request.calendar else [])
+    first, _ = schedule_service.draft(tx, PERSON, "", _request(), NOW)
     for number in range(SCHEDULES):
         name, cron = f"s{number}", f"{number % 60} {number // 60 % 24} * * {number // 1440}"
-        made = window.create(tx, PERSON, WindowRequest(name=name, cron=cron, duration_seconds=3600), NOW)
+        made = window_service.create(tx, PERSON, WindowRequest(name=name, cron=cron, duration_seconds=3600), NOW)
         terms = first.request | {
             "select": first.request["select"] | {"vmids": [], "tags": [f"app{100 + number % GUESTS}"]}
         }
-        store.add(tx, row := replace(first, id=name, name=name, window_id=made.id, request=terms))
+        schedule_store.add(tx, row := replace(first, id=name, name=name, window_id=made.id, request=terms))
         schedule_run.advance(tx, row, NOW)
 
 
@@ -110,11 +112,11 @@ async def _measure(database: Database) -> list[Figure]:
             await step(database, lambda: NOW + timedelta(minutes=minutes))
 
     def preview(name: str, tx: Tx) -> object:
-        return window.preview(occurrence.load(tx, window.visible(tx, PERSON, name).id), NOW, 10)
+        return window_service.preview(occurrence.load(tx, window_service.visible(tx, PERSON, name).id), NOW, 10)
 
     idle = [await _cpu(partial(tick, 0)) for _ in range(SAMPLES)]
     opening = [await _cpu(partial(tick, minute + 1)) for minute in range(SAMPLES)]
-    if len(await database.read(lambda tx: rollout.open_of_teams(tx, [TEAM]))) != SAMPLES:
+    if len(await database.read(lambda tx: rollout_store.open_of_teams(tx, [TEAM]))) != SAMPLES:
         sys.exit("Not every window has started a rollout.")
     figures = [
         Figure("tick, nothing due", median(idle), "ms CPU", 50),
@@ -123,7 +125,7 @@ async def _measure(database: Database) -> list[Figure]:
     for request in PREVIEWS:
         took = [await _cpu(partial(database.read, partial(preview, request.name))) for _ in range(SAMPLES)]
         figures.append(Figure(f"preview of ten, {request.name}", median(took), "ms CPU", 20))
-    check = await _cpu(lambda: database.read(lambda tx: schedule.draft(tx, PERSON, "", _request(), NOW)))
+    check = await _cpu(lambda: database.read(lambda tx: schedule_service.draft(tx, PERSON, "", _request(), NOW)))
     return [*figures, Figure("check of one more schedule", check, "ms CPU")]
 
 

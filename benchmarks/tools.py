@@ -20,19 +20,18 @@ from sqlalchemy import update
 from benchmarks._figures import Figure, show
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.assistant import registry, supply, triage
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.run_state import RunState
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests, nodes, storages
-from nanny_ops.control.fleet import inventory, rollup, series, usage_summary
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.fleet.store import usage_store as usage
-from nanny_ops.control.orders.store import order_store as operation
-from nanny_ops.control.patching.store import package_store as package
+from nanny_ops.control.fleet import inventory as fleet_inventory
+from nanny_ops.control.fleet import rollup, series, usage_summary
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, usage_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import micros, now, stamp
 from nanny_ops.protocol.feature import FEATURES
@@ -94,7 +93,7 @@ def fill(tx: Tx, at: datetime) -> None:
     stored = series.pack(day, "f"), usage_summary.summarize(day)
     for node in range(NODES):
         name, body = f"pve{node}", report(node, at)
-        agent = agents.Agent(
+        agent = agent_store.Agent(
             name,
             TEAM,
             name,
@@ -110,15 +109,19 @@ def fill(tx: Tx, at: datetime) -> None:
             last_seen=instant,
             features=sorted(FEATURES),
         )
-        agents.add(tx, agent)
-        inventory.ingest(tx, HostAgent(name, TEAM, name), msgspec.convert(body, InventoryReport), body, at)
-        scope = proxmox.cluster_of(tx, name) or ""
+        agent_store.add(tx, agent)
+        fleet_inventory.ingest(tx, HostAgent(name, TEAM, name), msgspec.convert(body, InventoryReport), body, at)
+        scope = proxmox_store.cluster_of(tx, name) or ""
         for guest in body["lxc"]:
             scan(tx, scope, name, guest["vmid"], instant)
         keys = [f"node/{name}", f"storage/{name}/local", *(guest["lxc_id"] for guest in body["lxc"])]
-        usage.put_days(
+        usage_store.put_days(
             tx,
-            [usage.Day(scope, key, instant // rollup.DAY - ago, TEAM, *stored) for key in keys for ago in range(DAYS)],
+            [
+                usage_store.Day(scope, key, instant // rollup.DAY - ago, TEAM, *stored)
+                for key in keys
+                for ago in range(DAYS)
+            ],
         )
     for table in (guests, nodes, storages):
         tx.connection.execute(update(table).values(created_at=0))
@@ -128,19 +131,22 @@ def fill(tx: Tx, at: datetime) -> None:
 def scan(tx: Tx, scope: str, agent: str, vmid: int, at: int) -> None:
     """Store an earlier patch, and that every fourth package has an update, openssl among them."""
     target, key = f"lxc:{vmid}", f"patch-{vmid}"
-    operation.add(
+    order_store.add(
         tx,
-        operation.Operation(
+        order_store.StoredOrder(
             key, TEAM, agent, "patch", "completed", target, {"mode": "apply"}, "", at, at, at, "ok", vmid=vmid
         ),
     )
     names = enumerate(["openssl", *(f"package{number}" for number in range(1, PACKAGES))])
-    package.remember(
+    package_store.remember(
         tx,
-        [package.Package(agent, target, name, TEAM, "1", "1" if n % 4 else "2", n == 0, key, at) for n, name in names],
+        [
+            package_store.Package(agent, target, name, TEAM, "1", "1" if n % 4 else "2", n == 0, key, at)
+            for n, name in names
+        ],
     )
     body = {"reboot_required": False, "system": {"id": "debian", "version": "12", "name": ""}}
-    upkeep.put(tx, upkeep.Upkeep(scope, target, TEAM, at, key, agent, at, "", body))
+    patch_status_store.put(tx, patch_status_store.Upkeep(scope, target, TEAM, at, key, agent, at, "", body))
 
 
 def measure(name: str, work: Callable[[], object], rounds: int) -> list[Figure]:

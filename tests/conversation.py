@@ -13,7 +13,7 @@ import httpx
 import pytest
 
 from nanny_ops.control.accounts import users
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import make_keyring, open_database
 from nanny_ops.control.db.tables.proxmox import reporters
 from nanny_ops.protocol.clock import micros, now
@@ -35,7 +35,7 @@ def make_plane(folder: Path, **env: str) -> Server:
     server = make_server(folder / "data", NANNY_SURVEY_HOURS="0", **gate, **env)
     with contextlib.closing(open_database(server.settings)) as database:
         batch_site.build(database, now())
-        database.write_now(lambda tx: agents.change(tx, "a1", features=list(ANNOUNCED), last_seen=micros(now())))
+        database.write_now(lambda tx: agent_store.change(tx, "a1", features=list(ANNOUNCED), last_seen=micros(now())))
         database.write_now(
             lambda tx: tx.connection.execute(reporters.update().values(until=micros(now() + timedelta(days=1))))
         )
@@ -52,7 +52,7 @@ def plane(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory)
         pytestconfig.stash[_PLANE] = server
     server = pytestconfig.stash[_PLANE]
     # The agent would be offline 15 minutes after the first test.
-    server.in_store(lambda tx: agents.change(tx, "a1", last_seen=micros(now())))
+    server.in_store(lambda tx: agent_store.change(tx, "a1", last_seen=micros(now())))
     return server
 
 

@@ -19,7 +19,7 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
 from nanny_ops.cli.operator.server.serve import bind, uvicorn_config
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.app import create_app
 from nanny_ops.control.http.state import State
 from nanny_ops.control.support.limit import Limits
@@ -56,7 +56,7 @@ class ServedApp:
 
     def account(self, role: str = "operator") -> Account:
         email = f"{secrets.token_hex(4)}@example.com"
-        user = self.control.database.write_now(lambda tx: people.add(tx, email, role, "!", now()))
+        user = self.control.database.write_now(lambda tx: users.add(tx, email, role, "!", now()))
         return Account(user.id, email, self.control.sessions.keyring.access_token(user.id, "user", now()))
 
     def configure(self, **values: Any) -> None:

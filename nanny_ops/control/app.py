@@ -16,7 +16,7 @@ from nanny_ops import __version__
 from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.accounts.keyring import Keyring, load_secret
 from nanny_ops.control.accounts.sessions import Sessions
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
@@ -39,8 +39,7 @@ from nanny_ops.control.orders.executor import Executor
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.dispatcher import PlaybookRunner
 from nanny_ops.control.playbooks.folder import Folders
-from nanny_ops.control.scripts import scripts as script
-from nanny_ops.control.scripts import signature
+from nanny_ops.control.scripts import scripts, signature
 from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.limit import Limits
@@ -199,8 +198,8 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
 def prepare(database: Database) -> None:
     """Migrate a database to the newest revision and load the shipped data."""
     schema.upgrade(database)
-    database.write_now(lambda tx: teams.ensure_default(tx, micros(now())))
-    database.write_now(lambda tx: script.ship(tx, now()))
+    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now())))
+    database.write_now(lambda tx: scripts.ship(tx, now()))
 
 
 def configure_logging(settings: Settings) -> None:

@@ -12,22 +12,19 @@ from apscheduler.schedulers.asyncio import AsyncIOScheduler
 
 from nanny_ops.control.admin import retention, runtime_setting
 from nanny_ops.control.agents import node_claim
-from nanny_ops.control.agents.store import duplicate_store as duplicate
+from nanny_ops.control.agents.store import duplicate_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import rollup
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
-from nanny_ops.control.investigations import trigger as triggers
-from nanny_ops.control.orders import breaker, relocation
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operation
+from nanny_ops.control.investigations import trigger
+from nanny_ops.control.orders import breaker, leases, lifecycle, relocation
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store.breaker_store import open_count
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.patching import prune, scheduled_scan
-from nanny_ops.control.rollouts import approval as rollout_approval
+from nanny_ops.control.rollouts import approval
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
@@ -56,7 +53,7 @@ class Ticker:
     settings: Settings
     counts: ProcessMetrics
     #: Ends and returns orders whose result follows from other reports; runs before orders expire.
-    complete: Callable[[Tx, datetime], list[Operation]]
+    complete: Callable[[Tx, datetime], list[StoredOrder]]
     clock: Callable[[], datetime] = now
 
 
@@ -89,18 +86,20 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
 
 async def _expire(ticker: Ticker) -> None:
     for proved in await ticker.database.write(lambda tx: ticker.complete(tx, ticker.clock())):
-        operation.count_end(ticker.counts, proved)
+        lifecycle.count_end(ticker.counts, proved)
     for lost in await ticker.database.write(lambda tx: relocation.sweep(tx, ticker.clock())):
-        operation.count_end(ticker.counts, lost)
-    while expired := await ticker.database.write(lambda tx: lease.sweep(tx, ticker.clock())):
+        lifecycle.count_end(ticker.counts, lost)
+    while expired := await ticker.database.write(lambda tx: leases.sweep(tx, ticker.clock())):
         for ended in expired:
-            operation.count_end(ticker.counts, ended)
+            lifecycle.count_end(ticker.counts, ended)
     for _ in await ticker.database.write(lambda tx: breaker.sweep(tx, bounds_of(ticker.settings).rest, ticker.clock())):
         ticker.counts.rests.inc()
     await ticker.database.write(lambda tx: node_claim.sweep(tx, ticker.clock()))
-    ticker.counts.duplicates.set(await ticker.database.read(lambda tx: duplicate.count(tx, micros(ticker.clock()))))
+    ticker.counts.duplicates.set(
+        await ticker.database.read(lambda tx: duplicate_store.count(tx, micros(ticker.clock())))
+    )
     ticker.counts.resting.set(await ticker.database.read(open_count))
-    while silent := await ticker.database.write(lambda tx: lease.mark_expired(tx, ticker.clock())):
+    while silent := await ticker.database.write(lambda tx: leases.mark_expired(tx, ticker.clock())):
         for order in silent:
             ticker.counts.silences.labels(order.kind).inc()
 
@@ -131,11 +130,11 @@ async def _prune(ticker: Ticker) -> None:
 
 
 async def _mark_unreported(ticker: Ticker) -> None:
-    await ticker.database.write(lambda tx: inventory.mark_unreported(tx, micros(ticker.clock())))
+    await ticker.database.write(lambda tx: inventory_store.mark_unreported(tx, micros(ticker.clock())))
 
 
 async def _drop_lapsed_approvals(ticker: Ticker) -> None:
-    await ticker.database.write(lambda tx: rollout_approval.drop_lapsed(tx, ticker.clock()))
+    await ticker.database.write(lambda tx: approval.drop_lapsed(tx, ticker.clock()))
 
 
 async def _refresh_calendars(ticker: Ticker) -> None:
@@ -152,17 +151,17 @@ async def _schedule_scans(ticker: Ticker) -> None:
 
 async def _investigate_patches(ticker: Ticker) -> None:
     if ticker.settings.investigation_after_patch == "on":
-        await _investigate(ticker, lambda tx: list(triggers.after_patches(tx, ticker.clock())))
+        await _investigate(ticker, lambda tx: list(trigger.after_patches(tx, ticker.clock())))
 
 
 async def _investigate_scheduled(ticker: Ticker) -> None:
     if ticker.settings.investigation_schedule_hours:
-        await _investigate(ticker, lambda tx: list(triggers.scheduled(tx, ticker.settings, ticker.clock())))
+        await _investigate(ticker, lambda tx: list(trigger.scheduled(tx, ticker.settings, ticker.clock())))
 
 
-async def _investigate(ticker: Ticker, find_due: Callable[[Tx], list[triggers.Trigger]]) -> None:
+async def _investigate(ticker: Ticker, find_due: Callable[[Tx], list[trigger.Trigger]]) -> None:
     if due := await ticker.database.read(find_due):
-        await ticker.database.write(lambda tx: triggers.place(tx, due, ticker.settings, ticker.clock()))
+        await ticker.database.write(lambda tx: trigger.place(tx, due, ticker.settings, ticker.clock()))
 
 
 async def _remove_snapshots(ticker: Ticker) -> None:
@@ -185,9 +184,9 @@ async def _roll_up(ticker: Ticker) -> None:
 async def _roll_up_hour(ticker: Ticker, progress: Progress, now: datetime) -> None:
     rows = await ticker.database.read(lambda tx: rollup.compute(tx, progress))
     for step in rollup.steps(rows):
-        await ticker.database.write(partial(usage.put_days, rows=step))
+        await ticker.database.write(partial(usage_store.put_days, rows=step))
     until = await ticker.database.read(lambda tx: rollup.next_hour(tx, progress, now))
-    await ticker.database.write(lambda tx: usage.advance(tx, progress, until))
+    await ticker.database.write(lambda tx: usage_store.advance(tx, progress, until))
 
 
 def _is_not_cancellation(record: logging.LogRecord) -> bool:

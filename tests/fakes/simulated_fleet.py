@@ -14,22 +14,19 @@ import msgspec
 from sqlalchemy import select, update
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.db.tables import core as tables
+from nanny_ops.control.db.tables import core as core_tables
 from nanny_ops.control.db.tables import proxmox as proxmox_tables
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders import parent as parent_order
-from nanny_ops.control.orders.store import wakeup_store as wakeup
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
+from nanny_ops.control.orders import leases, order_service, parent
+from nanny_ops.control.orders.store import wakeup_store
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import result
 from nanny_ops.control.rollouts import action as rollout_action
-from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view
-from nanny_ops.control.scripts import scripts as script
+from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.operation import GOOD, OPEN, Ack
@@ -39,7 +36,7 @@ from nanny_ops.protocol.reboot import RebootResult
 from nanny_ops.protocol.rollout import Rollout, RolloutAction, RolloutRequest, RolloutTarget
 from tests.unit.control.batch_site import PERSON, TEAM, guest
 
-_ORDERS = tables.operations
+_ORDERS = core_tables.operations
 _OPEN = select(_ORDERS).where(_ORDERS.c.status.in_(OPEN), _ORDERS.c.agent_id.is_not(None))
 HEARTBEAT = timedelta(seconds=30)
 
@@ -67,7 +64,7 @@ class Machine:
 class Job:
     """An order that an agent has begun; ``kind`` is apply, dry-run or the kind of the order."""
 
-    order: Operation
+    order: StoredOrder
     machine: Machine
     kind: str
     start: datetime
@@ -87,29 +84,35 @@ class SimulatedFleet:
         self._timers: list[tuple[datetime, int, Callable[[Tx], object]]] = []
         self._numbers, self._beat = count(), now
         self._ask_at: dict[str, datetime] = {}
-        database.write_now(lambda tx: script.ship(tx, now))
+        database.write_now(lambda tx: scripts.ship(tx, now))
 
     def add_cluster(self, name: str, nodes: list[str], guests: dict[str, str]) -> None:
         """Add nodes, and containers with their tags, which go to the nodes in turn."""
         at = micros(self.now)
 
         def write(tx: Tx) -> None:
-            proxmox.put(
-                tx, proxmox.Cluster(name, TEAM, name, name, len(nodes), 1, 1, {}, nodes[0], at, at), known=False
+            proxmox_store.put(
+                tx, proxmox_store.Cluster(name, TEAM, name, name, len(nodes), 1, 1, {}, nodes[0], at, at), known=False
             )
             for node in nodes:
                 self.machines[node] = Machine(node, name, node)
                 more: dict[str, Any] = {"cluster_pk": name, "last_seen": at, "features": list(ANNOUNCED)}
-                agents.add(
+                agent_store.add(
                     tx,
-                    agents.Agent(node, TEAM, node, "debian", "debian", "1", "", "", "linux", [], "active", at, **more),
+                    agent_store.Agent(
+                        node, TEAM, node, "debian", "debian", "1", "", "", "linux", [], "active", at, **more
+                    ),
                 )
-                inventory.put_reporter(tx, inventory.Reporter(node, TEAM, name, node, at, at, NEVER), known=False)
-                proxmox.put(tx, proxmox.Node(node, TEAM, name, name, node, "", 1, "9.0", {}, node, at, at), known=False)
+                inventory_store.put_reporter(
+                    tx, inventory_store.Reporter(node, TEAM, name, node, at, at, NEVER), known=False
+                )
+                proxmox_store.put(
+                    tx, proxmox_store.Node(node, TEAM, name, name, node, "", 1, "9.0", {}, node, at, at), known=False
+                )
             for number, (called, tags) in enumerate(guests.items()):
                 vmid, node = 100 + len(self.by_vmid), nodes[number % len(nodes)]
                 self.machines[called] = self.by_vmid[vmid] = Machine(called, name, node, vmid, tags)
-                inventory.add_guests(
+                inventory_store.add_guests(
                     tx, [guest(vmid, called, node, at, scope=name, cluster_pk=name, tags=tags, reported_by=node)]
                 )
 
@@ -133,7 +136,7 @@ class SimulatedFleet:
 
     def start(self, **fields: Any) -> str:
         """Start a rollout, by default of updates on all guests, and return its ID."""
-        return self.database.write_now(lambda tx: rollout.start(tx, PERSON, request(**fields), self.now)).id
+        return self.database.write_now(lambda tx: rollout_kind.start(tx, PERSON, request(**fields), self.now)).id
 
     def act(self, rollout_id: str, action: RolloutAction, person: Person = PERSON) -> Rollout:
         return self.database.write_now(lambda tx: rollout_action.act(tx, person, rollout_id, action, self.now))
@@ -151,7 +154,11 @@ class SimulatedFleet:
 
     def events(self) -> list[str]:
         """Return the events of rollouts, in order and without their prefix."""
-        query = select(tables.events.c.kind).where(tables.events.c.kind.like("rollout.%")).order_by(tables.events.c.seq)
+        query = (
+            select(core_tables.events.c.kind)
+            .where(core_tables.events.c.kind.like("rollout.%"))
+            .order_by(core_tables.events.c.seq)
+        )
         kinds = self.database.read_now(lambda tx: tx.connection.execute(query).scalars().all())
         return [kind.removeprefix("rollout.") for kind in kinds]
 
@@ -171,18 +178,18 @@ class SimulatedFleet:
 
     def control(self, tx: Tx) -> datetime:
         """Let the control plane and the agents do what is due; return when there is more."""
-        parent_order.advance_due(tx, self.now)
+        parent.advance_due(tx, self.now)
         times = []
         rows = sorted(tx.connection.execute(_OPEN), key=lambda row: (row.created_at, row.target, row.agent_id))
         for row in rows:
             times.append(from_micros(row.expires_at))
             if row.status != "running" and row.agent_id not in self.silent:
                 if self._ask_at.get(row.id, self.now) <= self.now:
-                    self._ask(tx, Operation(**row._mapping))
+                    self._ask(tx, StoredOrder(**row._mapping))
                 times += [self._ask_at[row.id]] if row.id in self._ask_at else []
         if any(row.expires_at <= micros(self.now) for row in rows):
-            lease.sweep(tx, self.now)
-        return min([*times, from_micros(wakeup.first(tx) or NEVER)])
+            leases.sweep(tx, self.now)
+        return min([*times, from_micros(wakeup_store.first(tx) or NEVER)])
 
     def begin(self, tx: Tx, job: Job) -> None:
         """Begin a job for which its agent has the lease."""
@@ -197,7 +204,7 @@ class SimulatedFleet:
         if agent.id in self.silent:
             self.later(120, lambda tx: self.finish(tx, job))
         elif job.kind == "reboot":
-            order.end(
+            order_service.end(
                 tx,
                 agent,
                 placed.id,
@@ -214,16 +221,16 @@ class SimulatedFleet:
             heappop(self._timers)[2](tx)
         if self.now >= self._beat + HEARTBEAT:
             self._beat = self.now
-            heard = update(tables.agents).where(tables.agents.c.id.not_in(self.silent))
+            heard = update(core_tables.agents).where(core_tables.agents.c.id.not_in(self.silent))
             tx.connection.execute(heard, {"last_seen": micros(self.now)})
         return min([self.control(tx), *(timer[0] for timer in self._timers[:1])])
 
-    def _ask(self, tx: Tx, placed: Operation) -> None:
+    def _ask(self, tx: Tx, placed: StoredOrder) -> None:
         self._ask_at.pop(placed.id, None)
         agent = HostAgent(placed.agent_id, TEAM, placed.agent_id)
-        reply = lease.acknowledge(tx, agent, placed.id, Ack(state="running", claim="c", amends=True), self.now)
+        reply = leases.acknowledge(tx, agent, placed.id, Ack(state="running", claim="c", amends=True), self.now)
         if reply.answer is None or not reply.answer.proceed:
-            self._ask_at[placed.id] = self.now + timedelta(seconds=lease.RETRY_AFTER)
+            self._ask_at[placed.id] = self.now + timedelta(seconds=leases.RETRY_AFTER)
             return
         machine = self.by_vmid[placed.vmid] if placed.vmid else self.machines[agent.id]
         kind = placed.request["mode"] if placed.kind == "patch" else placed.kind

@@ -17,23 +17,22 @@ from zoneinfo import ZoneInfo
 import msgspec
 from sqlalchemy import func, select
 
-from nanny_ops.control.accounts import sessions as session
-from nanny_ops.control.accounts import users as user
+from nanny_ops.control.accounts import sessions, users
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.db.tables import core as tables
+from nanny_ops.control.db.tables import core as core_tables
 from nanny_ops.control.db.tables import schedule as schedule_tables
 from nanny_ops.control.db.tables.rollout import rollout_targets
-from nanny_ops.control.maintenance import kind as maintenance
-from nanny_ops.control.maintenance import store as maintenances
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.maintenance import kind as maintenance_kind
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import view as rollout_view
-from nanny_ops.control.rollouts.store import rollout_store as rollouts
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import run as schedule_run
-from nanny_ops.control.schedules import schedule_service as schedule
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.windows import window_service
 from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.operation import OPEN
@@ -78,7 +77,7 @@ class Year(SimulatedFleet):
         self.patched: Counter[tuple[str | None, str]] = Counter()
         self.outage_until, self.occurrences = START, 0
         self.admin = database.write_now(
-            lambda tx: session.as_person(tx, user.add(tx, "admin@example.com", "admin", "-", START))
+            lambda tx: sessions.as_person(tx, users.add(tx, "admin@example.com", "admin", "-", START))
         )
         for site in range(sites):
             self._add_site(site, [f"s{site}c{number}" for number in range(clusters)])
@@ -108,7 +107,7 @@ class Year(SimulatedFleet):
         machine, spec, parent = job.machine, job.order.request, job.order.batch_id or ""
         self.counts[f"orders: {job.kind}"] += 1
         is_rollout, changes = parent.startswith("rollout"), job.kind in {"apply", "reboot"}
-        state = rollouts.get(tx, parent).state if is_rollout else maintenance.state(tx, parent)
+        state = rollout_store.get(tx, parent).state if is_rollout else maintenance_kind.state(tx, parent)
         self._check("after a halt", parent not in self.halted and state != "halted", job)
         if is_rollout or changes or spec.get("action") == "evacuate":  # guests are brought home at any time
             end = self.now + timedelta(seconds=spec.get("estimate_seconds", 0))
@@ -162,7 +161,7 @@ class Year(SimulatedFleet):
             wanted = WindowRequest(
                 name=called, cron=f"30 0 {day} {months} *", duration_seconds=LENGTH.seconds, time_zone=zone
             )
-            self.database.write_now(partial(window.create, person=self.admin, request=wanted, now=START))
+            self.database.write_now(partial(window_service.create, person=self.admin, request=wanted, now=START))
         self._schedule(f"guests{site}", f"monthly{site}", select={"clusters": names}, rings=RINGS)
         hosts = {"kinds": ["host"], "clusters": names[1::2]}
         self._schedule(f"hosts{site}", f"quarterly{site}", select=hosts, rings=[{"max_failures": 3}])
@@ -175,7 +174,7 @@ class Year(SimulatedFleet):
     def _schedule(self, name: str, called: str, **terms: Any) -> None:
         wanted = {"name": name, "window": called, "policy": {"mode": "apply"}, "reboot": "if-required", **terms}
         self.database.write_now(
-            lambda tx: schedule.create(tx, self.admin, msgspec.convert(wanted, ScheduleRequest), START)
+            lambda tx: schedule_service.create(tx, self.admin, msgspec.convert(wanted, ScheduleRequest), START)
         )
         self.occurrences += len(range(0, self.months, 1 if called.startswith("monthly") else 3))
 
@@ -258,20 +257,20 @@ class Year(SimulatedFleet):
             if (machine := self.by_vmid[vmid]).node != place:
                 machine.node = place
                 self.report(machine.name, tx, node=place)
-        order.end(tx, HostAgent(node, TEAM, node), job.order.id, answer, self.now)
+        order_service.end(tx, HostAgent(node, TEAM, node), job.order.id, answer, self.now)
 
     def _morning(self, tx: Tx, *, last: bool = False) -> None:
         """Deal with most of what has halted, as an admin would; the rest stays halted."""
-        for progress in rollouts.open_of_teams(tx, [TEAM]):
+        for progress in rollout_store.open_of_teams(tx, [TEAM]):
             if last or (progress.state == "halted" and self.random.random() < 0.7):
                 choices = rollout_view.get(tx, self.admin, progress.operation_id).actions
                 rollout_action.act(
                     tx, self.admin, progress.operation_id, "abort" if last else self.random.choice(choices), self.now
                 )
                 self.halted.discard(progress.operation_id)
-        for found in maintenances.open_of_team(tx, TEAM):
-            if maintenance.state(tx, found.id) == "halted":
-                maintenance.act(tx, self.admin, found.id, "abort", self.now)
+        for found in maintenance_store.open_of_team(tx, TEAM):
+            if maintenance_kind.state(tx, found.id) == "halted":
+                maintenance_kind.act(tx, self.admin, found.id, "abort", self.now)
 
     def _check(self, rule: str, holds: bool, job: Job) -> None:
         if not holds:
@@ -279,7 +278,7 @@ class Year(SimulatedFleet):
 
     def _account(self, tx: Tx) -> None:
         lost, run = self.violations["not accounted for"], tx.connection.execute
-        lost += run(select(tables.operations.c.id).where(tables.operations.c.status.in_(OPEN))).scalars()
+        lost += run(select(core_tables.operations.c.id).where(core_tables.operations.c.status.in_(OPEN))).scalars()
         lost += [f"guest {vmid} is away" for cluster in self.clusters.values() for vmid in cluster.homes]
         for row in run(select(rollout_targets)):
             self.counts[f"targets: {row.state}"] += 1
@@ -297,5 +296,5 @@ class Year(SimulatedFleet):
         told = ("rollout.halted", "rollout.continued", "rollout.overrun", "maintenance.halted", "maintenance.node_done")
         self.counts.update(
             f"events: {kind}"
-            for kind in run(select(tables.events.c.kind).where(tables.events.c.kind.in_(told))).scalars()
+            for kind in run(select(core_tables.events.c.kind).where(core_tables.events.c.kind.in_(told))).scalars()
         )

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from nanny_ops.agent import settings as agent_settings
-from nanny_ops.control import settings as control_settings
+from nanny_ops.control import settings
 from nanny_ops.helper import settings as helper_settings
 from tests.house import generated_page
 from tests.house.tree import ROOT
@@ -62,7 +62,7 @@ def table(settings: Iterable[Any]) -> str:
 
 def render() -> str:
     """Return the whole page."""
-    processes = CONTROL + table(control_settings.SETTINGS) + AGENT + table(agent_settings.SETTINGS)
+    processes = CONTROL + table(settings.SETTINGS) + AGENT + table(agent_settings.SETTINGS)
     return HEAD + processes + HELPER + _plain(helper_settings.SETTINGS)
 
 

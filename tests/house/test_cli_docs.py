@@ -5,7 +5,7 @@ import re
 import pytest
 
 from nanny_ops.cli.node.restart import RESTART_EXIT_CODE
-from nanny_ops.cli.terminal import exit_code
+from nanny_ops.cli.terminal import exit_code as exit_codes
 from tests.house import command_reference
 from tests.house.tree import ROOT
 
@@ -23,11 +23,11 @@ def test_every_argument_and_option_has_a_help_text() -> None:
 @pytest.mark.parametrize(
     ("program", "codes"),
     [
-        ("nanny-ops", {exit_code.NOTHING_FITS, *(code for _, code in exit_code.OPERATOR)}),
-        ("nanny-agent", {RESTART_EXIT_CODE, *(code for _, code in exit_code.AGENT)}),
+        ("nanny-ops", {exit_codes.NOTHING_FITS, *(code for _, code in exit_codes.OPERATOR)}),
+        ("nanny-agent", {RESTART_EXIT_CODE, *(code for _, code in exit_codes.AGENT)}),
     ],
 )
 def test_exit_codes_are_documented(program: str, codes: set[int]) -> None:
     part = PAGE.partition(f"## {program}\n")[2].partition("\n## ")[0]
     documented = {int(code) for code in re.findall(r"^\| (\d+) \|", part, re.MULTILINE)}
-    assert documented == {exit_code.DONE, exit_code.FAILED, exit_code.INTERRUPTED, *codes}
+    assert documented == {exit_codes.DONE, exit_codes.FAILED, exit_codes.INTERRUPTED, *codes}

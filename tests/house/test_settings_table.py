@@ -3,10 +3,10 @@
 import pytest
 
 from nanny_ops.agent import settings as agent_settings
-from nanny_ops.control import settings as control_settings
+from nanny_ops.control import settings
 from tests.house.settings_table import FILE, main, render
 
-SETTINGS = [*control_settings.SETTINGS, *agent_settings.SETTINGS]
+SETTINGS = [*settings.SETTINGS, *agent_settings.SETTINGS]
 
 
 def test_the_page_is_up_to_date() -> None:

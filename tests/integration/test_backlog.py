@@ -19,9 +19,8 @@ import uvicorn
 from nanny_ops.agent.client import ApiClient
 from nanny_ops.agent.report_sender import PACE, ReportSender
 from nanny_ops.agent.spool import Reading, Spool
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import metrics_store as metrics
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store, metrics_store
 from nanny_ops.control.app import create_app
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.state import State
@@ -58,7 +57,7 @@ class Plane:
     def taken(self) -> set[str]:
         """Return the instants of all readings that are stored."""
         found, total = self.state.database.read_now(
-            lambda tx: metrics.page(tx, AGENT, {teams.DEFAULT}, (None, None), 100_000, 0)
+            lambda tx: metrics_store.page(tx, AGENT, {team_store.DEFAULT}, (None, None), 100_000, 0)
         )
         assert len(found) == total
         return {json.loads(one.body)["timestamp"] for one in found}
@@ -115,10 +114,21 @@ def plane(tmp_path: Path) -> Iterator[Plane]:
 
 
 def _enrol(tx: Tx, now: datetime) -> None:
-    agent = agents.Agent(
-        AGENT, teams.DEFAULT, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active", micros(now)
+    agent = agent_store.Agent(
+        AGENT,
+        team_store.DEFAULT,
+        "pve1",
+        "debian",
+        "debian",
+        "1",
+        "192.0.2.1",
+        "6.8",
+        "linux",
+        [],
+        "active",
+        micros(now),
     )
-    agents.add(tx, agent)
+    agent_store.add(tx, agent)
 
 
 @asynccontextmanager

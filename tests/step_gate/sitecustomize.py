@@ -10,12 +10,12 @@ import os
 from pathlib import Path
 from typing import Any
 
-from nanny_ops.control.assistant import supervisor
+from nanny_ops.control.assistant import supervisor as assistant_supervisor
 from nanny_ops.control.assistant.run_state import Context, Emit, RunState
 from nanny_ops.errors import RunFailed
 
 FOLDER = Path(os.environ["STEP_GATE"])
-real_advance = supervisor.advance
+real_advance = assistant_supervisor.advance
 
 
 def is_held(point: str, state: RunState) -> bool:
@@ -45,4 +45,4 @@ async def advance(context: Context, state: RunState, emit: Emit) -> RunState:
     return after
 
 
-supervisor.advance = advance
+assistant_supervisor.advance = advance

@@ -10,7 +10,7 @@ import pytest
 from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
 
-from nanny_ops.control.accounts import users as user
+from nanny_ops.control.accounts import users
 from nanny_ops.control.db import engine
 from tests.memory_disk import in_memory
 from tests.unit.control.statement_cache import create_sharing_engine
@@ -23,7 +23,7 @@ def cheap_passwords() -> Iterator[None]:
     """Hash with the lowest cost: the real one is a fifth of a second for each test that signs in."""
     # Not the fixture monkeypatch, which would then be undone only after all other fixtures have ended.
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(user, "_hasher", CHEAP)
+        patch.setattr(users, "_hasher", CHEAP)
         yield
 
 

@@ -8,16 +8,13 @@ from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime
 
-from nanny_ops.control.accounts import audit
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import audit, users
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import token_store as tokens
-from nanny_ops.control.accounts.store import user_store as store
+from nanny_ops.control.accounts.store import team_store, token_store, user_store
 from nanny_ops.control.accounts.store.user_store import User
 from nanny_ops.control.admin import left_behind
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.rollouts import approval as rollout_approval
+from nanny_ops.control.rollouts import approval
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import user as wire
 from nanny_ops.protocol.clock import from_micros, micros, stamp
@@ -28,8 +25,8 @@ def local(tx: Tx, team: str = "") -> Person:
 
     Raises NotFound.
     """
-    names = teams.names(tx)
-    person = Person("", "", "local", True, dict.fromkeys(names, "admin"), team_names=names, home=(teams.DEFAULT,))
+    names = team_store.names(tx)
+    person = Person("", "", "local", True, dict.fromkeys(names, "admin"), team_names=names, home=(team_store.DEFAULT,))
     return person.within(team) if team else person
 
 
@@ -45,7 +42,7 @@ def reach(person: Person) -> Collection[str] | None:
 
 def visible(tx: Tx, person: Person, user_id: str) -> User:
     """Return an account that a person may change. Raises NotFound, Forbidden."""
-    found = store.get_locked(tx, user_id, reach(person))
+    found = user_store.get_locked(tx, user_id, reach(person))
     if found is None:
         raise NotFound(f"There is no account '{user_id[:64]}'.")
     return found
@@ -58,9 +55,9 @@ def add(tx: Tx, person: Person, request: wire.UserRequest, hashed: str, now: dat
     named = request.team_id or person.chosen
     if request.role == "admin" and not named:
         _require_installation_admin(person)
-        return people.add(tx, request.email, request.role, hashed, now, name=request.name)
+        return users.add(tx, request.email, request.role, hashed, now, name=request.name)
     team_id = person.team_for("admin", named=named)
-    return people.add(tx, request.email, request.role, hashed, now, team_id=team_id, name=request.name)
+    return users.add(tx, request.email, request.role, hashed, now, team_id=team_id, name=request.name)
 
 
 def change(tx: Tx, person: Person, user_id: str, request: wire.UserChange, now: datetime) -> tuple[User, bool]:
@@ -70,30 +67,30 @@ def change(tx: Tx, person: Person, user_id: str, request: wire.UserChange, now: 
     """
     before = visible(tx, person, user_id)
     require_current_rights(tx, person)
-    roles = teams.roles_of(tx, before.id)
+    roles = team_store.roles_of(tx, before.id)
     if request.role is not None:
         _give_role(tx, person, before, request.role, request.team_id or person.chosen, now)
     if request.disabled is not None and request.disabled != before.disabled:
         spare_admins(tx, person, before, "close" if request.disabled else "open")
         ends = {"sessions_since": micros(now)} if request.disabled else {}
-        store.change(tx, before.id, disabled=request.disabled, updated_at=micros(now), **ends)
+        user_store.change(tx, before.id, disabled=request.disabled, updated_at=micros(now), **ends)
         audit.note(tx, "user.disable" if request.disabled else "user.enable", before.id, now, email=before.email)
-    if request.name is not None and (name := people.printable(request.name)) != before.name:
-        store.change(tx, before.id, name=name or before.name, updated_at=micros(now))
+    if request.name is not None and (name := users.printable(request.name)) != before.name:
+        user_store.change(tx, before.id, name=name or before.name, updated_at=micros(now))
         audit.note(tx, "user.rename", before.id, now, email=before.email)
-    rollout_approval.drop_lapsed(tx, now)
-    after = store.get(tx, before.id) or before
-    return after, (after, teams.roles_of(tx, after.id)) != (before, roles)
+    approval.drop_lapsed(tx, now)
+    after = user_store.get(tx, before.id) or before
+    return after, (after, team_store.roles_of(tx, after.id)) != (before, roles)
 
 
 def set_password(tx: Tx, person: Person, user_id: str, hashed: str, now: datetime) -> User:
     """Set the password of an account, which ends its sessions. Raises NotFound."""
-    user = store.get(tx, person.id) if user_id == person.id else visible(tx, person, user_id)
+    user = user_store.get(tx, person.id) if user_id == person.id else visible(tx, person, user_id)
     if user is None:
         raise NotFound(f"There is no account '{user_id[:64]}'.")
     if user.id != person.id:
         require_current_rights(tx, person)
-    store.change(tx, user.id, password_hash=hashed, sessions_since=micros(now), updated_at=micros(now))
+    user_store.change(tx, user.id, password_hash=hashed, sessions_since=micros(now), updated_at=micros(now))
     audit.note(tx, "user.password", user.id, now, email=user.email)
     return user
 
@@ -103,11 +100,11 @@ def remove(tx: Tx, person: Person, user_id: str, now: datetime) -> User:
     user = visible(tx, person, user_id)
     require_current_rights(tx, person)
     spare_admins(tx, person, user, "remove")
-    tokens.revoke_owned(tx, user.id, micros(now))
-    teams.leave_all(tx, user.id)
-    store.remove(tx, user.id)
+    token_store.revoke_owned(tx, user.id, micros(now))
+    team_store.leave_all(tx, user.id)
+    user_store.remove(tx, user.id)
     audit.note(tx, "user.remove", user.id, now, email=user.email)
-    rollout_approval.drop_lapsed(tx, now)
+    approval.drop_lapsed(tx, now)
     return user
 
 
@@ -119,8 +116,8 @@ def to_response(tx: Tx, user: User) -> wire.User:
         name=user.name,
         is_admin=user.is_admin,
         disabled=user.disabled,
-        roles=(roles := teams.roles_of(tx, user.id)),
-        team_names={team_id: name for team_id, name in teams.names(tx).items() if team_id in roles},
+        roles=(roles := team_store.roles_of(tx, user.id)),
+        team_names={team_id: name for team_id, name in team_store.names(tx).items() if team_id in roles},
         created_at=stamp(from_micros(user.created_at)),
         updated_at=stamp(from_micros(user.updated_at)),
     )
@@ -143,23 +140,23 @@ def _give_role(tx: Tx, person: Person, user: User, role: str, named: str, now: d
     is_global = role == "admin" and not named
     if is_global or user.is_admin:
         _require_installation_admin(person)
-    roles = teams.roles_of(tx, user.id)
+    roles = team_store.roles_of(tx, user.id)
     where = person.team_for("admin", named=named) if named else _only_team(roles)
     if (user.is_admin, roles.get(where)) == (is_global, role):
         return
     spare_admins(tx, person, user, "change")
-    store.change(tx, user.id, is_admin=is_global, updated_at=micros(now))
+    user_store.change(tx, user.id, is_admin=is_global, updated_at=micros(now))
     if user.is_admin:  # a former admin of the installation stays only in the given team
-        teams.leave_all(tx, user.id)
-    teams.leave(tx, user.id, where)
-    teams.join(tx, user.id, where, role)
+        team_store.leave_all(tx, user.id)
+    team_store.leave(tx, user.id, where)
+    team_store.join(tx, user.id, where, role)
     audit.note(tx, "user.role", user.id, now, where, email=user.email, role=role, installation=is_global)
 
 
 def _only_team(roles: Collection[str]) -> str:
     if len(roles) > 1:
         raise ValidationFailed("team_id: the account is in several teams; name one of them.", field="team_id")
-    return next(iter(roles), teams.DEFAULT)
+    return next(iter(roles), team_store.DEFAULT)
 
 
 def _require_installation_admin(person: Person) -> None:
@@ -171,10 +168,10 @@ def require_current_rights(tx: Tx, person: Person) -> None:
     """Raise Forbidden if the person has lost the rights that the session cache still has."""
     if not person.id:
         return
-    present = store.get(tx, person.id)
+    present = user_store.get(tx, person.id)
     lost = present is None or present.disabled or (person.is_admin and not present.is_admin)
     if present is not None and not present.is_admin:
-        held = teams.roles_of(tx, person.id)
+        held = team_store.roles_of(tx, person.id)
         lost = lost or any(held.get(team_id) != "admin" for team_id in person.teams_as("admin"))
     if lost:
         raise Forbidden("Your role was changed and does not allow this any more.")
@@ -184,5 +181,5 @@ def spare_admins(tx: Tx, person: Person, user: User, action: str) -> None:
     """Raise Conflict for one's own account, and for the only admin of the installation."""
     if user.id == person.id:
         raise Conflict(f"You cannot {action} your own account; another admin can.")
-    if user.is_admin and not user.disabled and store.open_admins(tx) == [user.id]:
+    if user.is_admin and not user.disabled and user_store.open_admins(tx) == [user.id]:
         raise Conflict(f"{user.email} is the only admin of the installation; add another admin first.")

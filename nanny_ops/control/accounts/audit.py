@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any, cast
 
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
-from nanny_ops.control.accounts.store import audit_store as store
+from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.accounts.store.audit_store import Filter, Row
 from nanny_ops.control.accounts.store.user_store import User
 from nanny_ops.control.db.audit_actor import Caller
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.audit import Actor, AuditEntry
 from nanny_ops.protocol.clock import from_micros, micros, stamp
@@ -26,9 +26,9 @@ READING = timedelta(minutes=10)
 
 def note(tx: Tx, action: str, resource: str, now: datetime, team_id: str = "", **detail: Any) -> None:
     """Log an action of the transaction's caller; ``detail`` holds texts and numbers, never secrets."""
-    store.append(tx, micros(now), action, resource, team_id, detail)
+    audit_store.append(tx, micros(now), action, resource, team_id, detail)
     if action.partition(".")[0] in RIGHTS:
-        events.notify_others(tx)
+        event_store.notify_others(tx)
 
 
 def note_sign_in(tx: Tx, user: User, now: datetime, **detail: Any) -> None:
@@ -39,7 +39,7 @@ def note_sign_in(tx: Tx, user: User, now: datetime, **detail: Any) -> None:
 
 def is_fresh(tx: Tx, caller: Principal, action: str, resource: str, now: datetime) -> bool:
     """Check whether this was logged within the last minutes, so that following an output does not fill the log."""
-    return store.is_logged(tx, action, resource, caller.id, micros(now - READING))
+    return audit_store.is_logged(tx, action, resource, caller.id, micros(now - READING))
 
 
 def caller(principal: Principal | None, peer: str, request_id: str) -> Caller:
@@ -62,7 +62,7 @@ def visible_entries(person: Person, **filters: Any) -> Filter:
 async def lines(database: Database, rows: Filter) -> AsyncIterator[str]:
     """Yield every row, oldest first, as a line of JSON with its hashes."""
     seq = 0
-    while found := await database.read(partial(store.after, wanted=rows, seq=seq)):
+    while found := await database.read(partial(audit_store.after, wanted=rows, seq=seq)):
         yield "".join(json.dumps(vars(row)) + "\n" for row in found)
         seq = found[-1].seq
 

@@ -4,10 +4,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from nanny_ops.control.accounts import audit
-from nanny_ops.control.accounts import users as people
-from nanny_ops.control.accounts.store import identity_store as store
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts import audit, users
+from nanny_ops.control.accounts.store import identity_store, user_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden
@@ -34,35 +32,37 @@ class Identity:
     hosted_domain: str = ""
 
 
-def sign_in(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> users.User | Refusal:
+def sign_in(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> user_store.User | Refusal:
     """Return an identity's account, or why it has none; both are audited.
 
     The e-mail address counts only at the first sign-in, so whoever gets that address later does not get the account.
     """
-    found = users.get(tx, store.user_of(tx, identity.issuer, identity.subject)) or _link(tx, settings, identity, now)
-    if isinstance(found, users.User) and not found.disabled:
+    found = user_store.get(tx, identity_store.user_of(tx, identity.issuer, identity.subject)) or _link(
+        tx, settings, identity, now
+    )
+    if isinstance(found, user_store.User) and not found.disabled:
         audit.note_sign_in(tx, found, now, method="oidc")
         return found
-    reason: Refusal = "no_account" if isinstance(found, users.User) else found
+    reason: Refusal = "no_account" if isinstance(found, user_store.User) else found
     audit.note(tx, "login_failed", "", now, email=identity.email[:255], method="oidc", reason=reason)
     return reason
 
 
-def sign_in_developer(tx: Tx, email: str, now: datetime) -> users.User:
+def sign_in_developer(tx: Tx, email: str, now: datetime) -> user_store.User:
     """Return the account of an address, created as an operator if there is none. Raises ValidationFailed, Forbidden."""
-    user = users.by_email(tx, email.strip()) or people.add(tx, email, "operator", NO_HASH, now)
+    user = user_store.by_email(tx, email.strip()) or users.add(tx, email, "operator", NO_HASH, now)
     if user.disabled:
         raise Forbidden("This account is disabled.")
     audit.note_sign_in(tx, user, now, method="development")
     return user
 
 
-def anonymous(tx: Tx, now: datetime) -> users.User:
+def anonymous(tx: Tx, now: datetime) -> user_store.User:
     """Return the account of local clients without a token, created as a viewer if there is none."""
-    return users.by_email(tx, ANONYMOUS) or people.add(tx, ANONYMOUS, "viewer", NO_HASH, now)
+    return user_store.by_email(tx, ANONYMOUS) or users.add(tx, ANONYMOUS, "viewer", NO_HASH, now)
 
 
-def _link(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> users.User | Refusal:
+def _link(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> user_store.User | Refusal:
     email = identity.email
     if not email:
         return "no_email"
@@ -70,14 +70,14 @@ def _link(tx: Tx, settings: Settings, identity: Identity, now: datetime) -> user
         return "unverified_email"
     if email.lower().isascii() and not email.isascii():  # the Kelvin sign would match the k of another address
         return "no_account"
-    user = users.by_email(tx, email)
+    user = user_store.by_email(tx, email)
     domains = {domain.strip().removeprefix("@") for domain in settings.oidc_signup_domains.lower().split(",")} - {""}
     if user is None and (domain := email.lower().partition("@")[2]) in domains:
         is_managed = domain in GOOGLE_MAIL or identity.hosted_domain.lower() in domains
         if identity.issuer.rstrip("/") == GOOGLE and not is_managed:
             return "unmanaged_account"
-        user = people.add(tx, email, "viewer", NO_HASH, now, name="".join(filter(str.isprintable, identity.name))[:255])
-    if user is None or user.disabled or not store.link(tx, user.id, identity.issuer, identity.subject):
+        user = users.add(tx, email, "viewer", NO_HASH, now, name="".join(filter(str.isprintable, identity.name))[:255])
+    if user is None or user.disabled or not identity_store.link(tx, user.id, identity.issuer, identity.subject):
         return "no_account"
     audit.note(tx, "user.link", user.id, now, email=user.email, issuer=identity.issuer)
     return user

@@ -13,11 +13,8 @@ from nanny_ops.control.accounts import tokens
 from nanny_ops.control.accounts.audit import RIGHTS
 from nanny_ops.control.accounts.keyring import Audience, Claims, Keyring
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import token_store as store
-from nanny_ops.control.accounts.store import user_store as users
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import audit_store, team_store, token_store, user_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.grouped_read import GroupedRead
 from nanny_ops.errors import AgentRevoked, Forbidden, TokenExpired, TokenInvalid, Unavailable
@@ -74,7 +71,7 @@ class Sessions:
         """Clear the cache if rights have changed since the last check."""
         self._checked_at, self._trusted = at, RECHECK_INTERVAL  # concurrent requests need not check as well
         try:
-            last, actions = await self._database.read(lambda tx: audit.actions_after(tx, self._audited))
+            last, actions = await self._database.read(lambda tx: audit_store.actions_after(tx, self._audited))
         except Unavailable:
             self._trusted = 0.0
             raise
@@ -109,7 +106,7 @@ class Sessions:
         since = micros(now) - tokens.LAST_USED_INTERVAL * 1_000_000
         if found.last_used_at is None or found.last_used_at <= since:
             try:
-                await self._database.write(lambda tx: store.touch(tx, found.id, micros(now), since))
+                await self._database.write(lambda tx: token_store.touch(tx, found.id, micros(now), since))
             except Unavailable as error:  # users must still be able to read while the disk is full
                 log.warning("use of a token not noted", token=found.id, reason=error.message)
         audience: Audience = "agent" if found.kind == "agent" else "user"
@@ -138,7 +135,7 @@ def renew(tx: Tx, keyring: Keyring, token: str, now: datetime) -> dict[str, Any]
     The old one stays valid until it expires: programs that share it may renew at the same moment.
     """
     claims = keyring.read_session(token, now)
-    if users.is_revoked(tx, claims.session):
+    if user_store.is_revoked(tx, claims.session):
         raise TokenInvalid(SIGNED_OUT)
     _person(tx, claims.user_id, claims.issued)
     return _tokens(keyring, claims.user_id, claims.session, claims.began, now)
@@ -153,23 +150,23 @@ def _tokens(keyring: Keyring, user_id: str, session: str, began: float, now: dat
     }
 
 
-def _find_agents(tx: Tx, presented: Sequence[Claims]) -> list[tuple[agents.Agent | None, bool]]:
+def _find_agents(tx: Tx, presented: Sequence[Claims]) -> list[tuple[agent_store.Agent | None, bool]]:
     """Return the agent of each token, and whether the token is revoked."""
-    found = agents.get_many(tx, {claims.subject for claims in presented})
-    revoked = users.revoked_among(tx, [claims.jti for claims in presented])
+    found = agent_store.get_many(tx, {claims.subject for claims in presented})
+    revoked = user_store.revoked_among(tx, [claims.jti for claims in presented])
     return [(found.get(claims.subject), claims.jti in revoked) for claims in presented]
 
 
 def _signed_in(tx: Tx, claims: Claims) -> Person:
-    if users.is_revoked(tx, claims.jti):
+    if user_store.is_revoked(tx, claims.jti):
         raise TokenInvalid(SIGNED_OUT)
     return _person(tx, claims.subject, claims.issued)
 
 
-def _holder(tx: Tx, secret: str, now: datetime) -> tuple[store.Token, Principal]:
+def _holder(tx: Tx, secret: str, now: datetime) -> tuple[token_store.Token, Principal]:
     found = tokens.presented(tx, secret, now)
     if found.kind == "agent" and found.agent_id is not None:
-        return found, replace(_agent(agents.find(tx, found.agent_id)), token_id=found.id)
+        return found, replace(_agent(agent_store.find(tx, found.agent_id)), token_id=found.id)
     if found.kind != "operator":
         raise TokenInvalid("This token enrols agents, and does nothing else.")
     owner = _person(tx, found.created_by)
@@ -182,7 +179,7 @@ def _holder(tx: Tx, secret: str, now: datetime) -> tuple[store.Token, Principal]
 
 
 def _person(tx: Tx, user_id: str, issued: float | None = None) -> Person:
-    user = users.get(tx, user_id)
+    user = user_store.get(tx, user_id)
     if user is None:
         raise TokenInvalid
     if user.disabled:
@@ -192,7 +189,7 @@ def _person(tx: Tx, user_id: str, issued: float | None = None) -> Person:
     return as_person(tx, user)
 
 
-def _agent(agent: agents.Agent | None) -> HostAgent:
+def _agent(agent: agent_store.Agent | None) -> HostAgent:
     if agent is None:
         raise TokenInvalid
     if agent.status == "revoked":
@@ -200,10 +197,10 @@ def _agent(agent: agents.Agent | None) -> HostAgent:
     return HostAgent(agent.id, agent.team_id, agent.hostname, dialect=agent.dialect)
 
 
-def as_person(tx: Tx, user: users.User) -> Person:
+def as_person(tx: Tx, user: user_store.User) -> Person:
     """Return a stored user with the roles they have now."""
-    names = teams.names(tx)
-    held = teams.roles_of(tx, user.id)
+    names = team_store.names(tx)
+    held = team_store.roles_of(tx, user.id)
     roles = dict.fromkeys(names, "admin") if user.is_admin else held
     known = {team_id: names[team_id] for team_id in roles}
     return Person(user.id, user.email, user.name, user.is_admin, roles, team_names=known, home=held.keys())

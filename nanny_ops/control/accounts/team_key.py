@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.serialization import (
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as store
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support import secret_box
@@ -39,14 +39,14 @@ def get_public_key(tx: Tx, person: Person, named: str, settings: Settings) -> Te
     team_id = person.team_for("admin", named=named)
     if (file := _file(team_id, settings)) is not None:
         return _to_response(person, team_id, _public_of(file), SETTING)
-    known = store.key(tx, team_id)
+    known = team_store.key(tx, team_id)
     return None if known is None else _to_response(person, team_id, known.public, "made")
 
 
 def make(tx: Tx, person: Person, named: str, now: datetime) -> TeamKey:
     """Create a team's key if it has none. Raises NotFound, Forbidden."""
     team_id = person.team_for("admin", named=named)
-    return _to_response(person, team_id, (store.key(tx, team_id) or _make(tx, team_id, now)).public, "made")
+    return _to_response(person, team_id, (team_store.key(tx, team_id) or _make(tx, team_id, now)).public, "made")
 
 
 def renew(tx: Tx, person: Person, named: str, settings: Settings, now: datetime) -> TeamKey:
@@ -67,9 +67,9 @@ def private(tx: Tx, team_id: str, settings: Settings, now: datetime) -> str:
     """
     if _file(team_id, settings) is not None:
         return ""
-    known = store.key(tx, team_id)
+    known = team_store.key(tx, team_id)
     if known is None:
-        if team_id == store.DEFAULT:
+        if team_id == team_store.DEFAULT:
             return ""
         known = _make(tx, team_id, now)
     if (content := secret_box.unseal(tx, PURPOSE, team_id, known.sealed)) is None:
@@ -82,15 +82,15 @@ def private(tx: Tx, team_id: str, settings: Settings, now: datetime) -> str:
 
 
 def _file(team_id: str, settings: Settings) -> Path | None:
-    return settings.playbook_ssh_key_file if team_id == store.DEFAULT else None
+    return settings.playbook_ssh_key_file if team_id == team_store.DEFAULT else None
 
 
-def _make(tx: Tx, team_id: str, now: datetime) -> store.Key:
+def _make(tx: Tx, team_id: str, now: datetime) -> team_store.Key:
     fresh = Ed25519PrivateKey.generate()
     line = fresh.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
     text = fresh.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
-    key = store.Key(line, secret_box.seal(tx, PURPOSE, team_id, text))
-    store.change(tx, team_id, ssh_public_key=key.public, ssh_private_key=key.sealed)
+    key = team_store.Key(line, secret_box.seal(tx, PURPOSE, team_id, text))
+    team_store.change(tx, team_id, ssh_public_key=key.public, ssh_private_key=key.sealed)
     audit.note(tx, "team.key", team_id, now, team_id, fingerprint=_fingerprint(key.public))
     return key
 

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.keyring import Keyring
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import TokenInvalid
 from nanny_ops.protocol.clock import micros
@@ -27,7 +27,7 @@ async def redeem(database: Database, keyring: Keyring, ticket: str, now: datetim
     """Use up a ticket, for all control planes of the database, and return its token. Raises TokenInvalid."""
     content = _read(keyring, "ticket", ticket, now, LIFETIME)
     kept_until = micros(now + timedelta(hours=1))  # longer than it lives, as clocks of control planes may differ
-    if not await database.write(lambda tx: users.revoke_token(tx, content["id"], kept_until), durable=False):
+    if not await database.write(lambda tx: user_store.revoke_token(tx, content["id"], kept_until), durable=False):
         raise TokenInvalid(REFUSED)
     return str(content["token"])
 

@@ -14,9 +14,9 @@ from typing import Any
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.keyring import digest
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import token_store as store
+from nanny_ops.control.accounts.store import token_store
 from nanny_ops.control.accounts.store.token_store import Token, Visible
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.errors import Conflict, Forbidden, NotFound, TokenExpired, TokenInvalid, ValidationFailed
 from nanny_ops.protocol import token as wire
@@ -73,25 +73,25 @@ def visible(person: Person, kinds: tuple[str, ...]) -> Visible:
 def revoke(tx: Tx, person: Person, token_id: str, kinds: tuple[str, ...], now: datetime) -> Token:
     """Revoke a token; idempotent. Raises NotFound, Forbidden."""
     seen = visible(person, kinds)
-    found = store.get(tx, token_id, seen)
+    found = token_store.get(tx, token_id, seen)
     if found is None:
         raise NotFound(f"There is no token '{token_id}'.")
     person.allow("admin" if found.kind == "operator" and found.id != person.token_id else "enrol")
     if found.revoked_at is None:
-        store.change(tx, found.id, revoked_at=micros(now))
+        token_store.change(tx, found.id, revoked_at=micros(now))
         audit.note(tx, "token.revoke", found.id, now, found.team_id, kind=found.kind, name=found.name)
-    return store.get(tx, token_id, seen) or found
+    return token_store.get(tx, token_id, seen) or found
 
 
 def sign_out(tx: Tx, token_id: str, now: datetime) -> None:
     """Revoke the token of a request that signs out."""
-    store.change(tx, token_id, revoked_at=micros(now))
+    token_store.change(tx, token_id, revoked_at=micros(now))
     audit.note(tx, "logout", token_id, now)
 
 
 def presented(tx: Tx, secret: str, now: datetime) -> Token:
     """Return the token with this secret. Raises TokenInvalid for unknown and revoked ones, TokenExpired."""
-    found = store.by_hash(tx, digest(secret))
+    found = token_store.by_hash(tx, digest(secret))
     if found is None:
         raise TokenInvalid
     if found.revoked_at is not None:
@@ -103,7 +103,7 @@ def presented(tx: Tx, secret: str, now: datetime) -> Token:
 
 def spend(tx: Tx, token: Token, now: datetime) -> None:
     """Count one enrolment. Raises Forbidden if the token is used up."""
-    if not store.spend(tx, token.id, micros(now)):
+    if not token_store.spend(tx, token.id, micros(now)):
         raise Forbidden("This enrolment token is used up; create a new one.")
 
 
@@ -150,7 +150,7 @@ def issued(created: tuple[Token, str], now: datetime) -> wire.TokenIssued:
 def _add_for_agent(tx: Tx, person: Person, request: TokenRequest, now: datetime) -> tuple[Token, str]:
     if request.scopes:
         raise ValidationFailed("scopes: a token of the kind 'agent' has no scopes.", field="scopes")
-    agent = agents.get(tx, request.agent_id, person.teams)
+    agent = agent_store.get(tx, request.agent_id, person.teams)
     if agent is None:
         raise NotFound(f"There is no agent '{request.agent_id}'.")
     person.require(agent.team_id, "operator", "enrol")
@@ -183,7 +183,7 @@ def issue(tx: Tx, kind: wire.Kind, now: datetime, expires: datetime, **values: A
         expires_at=micros(expires),
         **values,
     )
-    store.add(tx, token)
+    token_store.add(tx, token)
     audit.note(tx, "token.add", token.id, now, token.team_id, kind=kind, name=token.name, scopes=token.scopes)
     return token, secret
 

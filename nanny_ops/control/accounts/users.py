@@ -13,8 +13,7 @@ from argon2.low_level import ARGON2_VERSION
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.keyring import SESSION_LIFE, Claims
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.errors import Conflict, LoginFailed, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros
@@ -40,7 +39,7 @@ def hash_password(password: str) -> str:
 
 def add(
     tx: Tx, email: str, role: str, password_hash: str, now: datetime, *, team_id: str = "", name: str = ""
-) -> users.User:
+) -> user_store.User:
     """Create an account; ``admin`` without a team is admin of the installation. Raises ValidationFailed or Conflict."""
     email = email.strip().lower()
     local, at, domain = email.partition("@")
@@ -48,21 +47,21 @@ def add(
         raise ValidationFailed(f"'{email}' is not an e-mail address.", field="email")
     if role not in ROLES:
         raise ValidationFailed(f"'{role}' is not a role; choose one of {', '.join(ROLES)}.", field="role")
-    if users.by_email(tx, email) is not None:
+    if user_store.by_email(tx, email) is not None:
         raise Conflict(f"There is an account for {email} already.")
     at_now = micros(now)
-    teams.ensure_default(tx, at_now)
+    team_store.ensure_default(tx, at_now)
     known_as, is_global = printable(name) or local, role == "admin" and not team_id
-    user = users.User(f"user-{uuid.uuid4()}", email, known_as, password_hash, is_global, False, at_now, at_now)
-    users.add(tx, user)
-    teams.join(tx, user.id, team_id or teams.DEFAULT, role)
+    user = user_store.User(f"user-{uuid.uuid4()}", email, known_as, password_hash, is_global, False, at_now, at_now)
+    user_store.add(tx, user)
+    team_store.join(tx, user.id, team_id or team_store.DEFAULT, role)
     audit.note(tx, "user.add", user.id, now, team_id, email=email, role=role)
     return user
 
 
-async def authenticate(database: Database, email: str, password: str, now: datetime) -> users.User:
+async def authenticate(database: Database, email: str, password: str, now: datetime) -> user_store.User:
     """Check a password and return its account. Raises LoginFailed, always after the same time."""
-    user = await database.read(lambda tx: users.by_email(tx, email))
+    user = await database.read(lambda tx: user_store.by_email(tx, email))
     stored = user.password_hash if user is not None else _NOBODY
     matches = await asyncio.to_thread(is_password, stored, password)
     if user is None or not matches or user.disabled:
@@ -77,19 +76,19 @@ async def authenticate(database: Database, email: str, password: str, now: datet
 def sign_out(tx: Tx, claims: Claims, now: datetime) -> None:
     """Revoke a signed access token, and with a person's token the whole session."""
     ends = datetime.fromtimestamp(claims.expires, UTC) + (SESSION_LIFE if claims.audience == "user" else timedelta())
-    users.revoke_token(tx, claims.jti, micros(ends))
+    user_store.revoke_token(tx, claims.jti, micros(ends))
     audit.note(tx, "logout", claims.subject, now)
 
 
 def operates(tx: Tx, user_id: str, team_id: str) -> bool:
     """Return whether an account exists, is enabled, and is at least operator in a team."""
-    user = users.get(tx, user_id)
+    user = user_store.get(tx, user_id)
     if user is None or user.disabled:
         return False
-    return user.is_admin or teams.roles_of(tx, user.id).get(team_id) in {"operator", "admin"}
+    return user.is_admin or team_store.roles_of(tx, user.id).get(team_id) in {"operator", "admin"}
 
 
-def to_response(user: users.User) -> dict[str, str]:
+def to_response(user: user_store.User) -> dict[str, str]:
     """Return the account as ``/api/auth/me`` shows it."""
     return {
         "id": user.id,

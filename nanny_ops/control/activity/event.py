@@ -5,7 +5,7 @@ from typing import Any, get_args
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import KINDS, subject
-from nanny_ops.control.events.store import event_store as store
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.replay import REPLAY, MissedEvent, Replay
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.realtime import Gap
@@ -23,7 +23,7 @@ def page(
     """
     subjects = [subject(team) for team in person.teams]
     kinds = [item for item in dict.fromkeys((*KINDS, *ENDS)) if item == kind or item.startswith(f"{kind}.")]
-    found, total = store.page(tx, subjects, limit, offset, kinds=kinds, about=about, behind=behind)
+    found, total = event_store.page(tx, subjects, limit, offset, kinds=kinds, about=about, behind=behind)
     return [{"seq": event.seq, **event.payload["record"]} for event in found], total
 
 
@@ -32,12 +32,12 @@ def missed(tx: Tx, person: Person, last_seen: int | None) -> Replay:
 
     There is no current state to send instead: after a gap a client reads the lists again.
     """
-    first, upto = store.bounds(tx)
+    first, upto = event_store.bounds(tx)
     if last_seen is None:
         return Replay([], upto)
     subjects = [subject(team) for team in person.teams]
     if first - 1 <= last_seen <= upto:
-        found = store.after(tx, last_seen, REPLAY + 1, subjects=subjects)
+        found = event_store.after(tx, last_seen, REPLAY + 1, subjects=subjects)
         if len(found) <= REPLAY:
             return Replay([MissedEvent(event.seq, event.payload) for event in found], upto)
     return Replay([], upto, Gap(last_seen=last_seen, resumes_after=upto))

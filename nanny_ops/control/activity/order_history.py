@@ -5,13 +5,13 @@ from dataclasses import dataclass
 from typing import Any, get_args
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import user_store as users
-from nanny_ops.control.activity import store
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.activity import store as activity_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.order_kind import to_order
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.order import Order
@@ -34,27 +34,31 @@ class NamedOrder:
     state: str
 
 
-def visible(person: Person, kind: str = "", *, scans: bool = False, **filters: Any) -> store.Filter:
+def visible(person: Person, kind: str = "", *, scans: bool = False, **filters: Any) -> activity_store.Filter:
     """Return the filter for a person's teams, by default without scheduled scans."""
     kinds = [name for name in KINDS if kind in ("", name)]
-    return store.Filter(teams=list(person.teams), kinds=kinds, not_by="" if scans else SCAN_AUTHOR, **filters)
+    return activity_store.Filter(teams=list(person.teams), kinds=kinds, not_by="" if scans else SCAN_AUTHOR, **filters)
 
 
-def page(tx: Tx, wanted: store.Filter, limit: int, offset: int = 0) -> tuple[list[NamedOrder], int]:
+def page(tx: Tx, wanted: activity_store.Filter, limit: int, offset: int = 0) -> tuple[list[NamedOrder], int]:
     """Return a page, newest first, and how many there are."""
-    found, total = store.page(tx, wanted, limit, offset)
+    found, total = activity_store.page(tx, wanted, limit, offset)
     return with_names(tx, found), total
 
 
-def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
+def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
     """Look up the names for a page of orders."""
-    known = agents.get_many(tx, {order.agent_id for order in found})
+    known = agent_store.get_many(tx, {order.agent_id for order in found})
     authors = {key: author_of(tx, key) for key in {order.created_by for order in found}}
-    stopped = store.stopped_states(tx, [order.id for order in found if not (order.agent_id or order.finished_at)])
+    stopped = activity_store.stopped_states(
+        tx, [order.id for order in found if not (order.agent_id or order.finished_at)]
+    )
     named = []
     for order in found:
         agent, spec = known.get(order.agent_id), order.request
-        guest = proxmox.known_guest(tx, agent.cluster_pk or agent.id, order.vmid) if agent and order.vmid else None
+        guest = (
+            proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, order.vmid) if agent and order.vmid else None
+        )
         if guest is not None and guest.team_id != order.team_id:
             guest = None
         node = agent.hostname if agent else ""
@@ -69,5 +73,5 @@ def with_names(tx: Tx, found: Sequence[Operation]) -> list[NamedOrder]:
 
 def author_of(tx: Tx, created_by: str) -> str:
     """Return the e-mail address of a user, or what else placed an order."""
-    user = users.get(tx, created_by)
+    user = user_store.get(tx, created_by)
     return user.email if user else "scheduled scan" if created_by == SCAN_AUTHOR else created_by

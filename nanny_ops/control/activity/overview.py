@@ -6,21 +6,19 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.activity import order_history
-from nanny_ops.control.activity import store as orders
+from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.activity.order_history import NamedOrder
 from nanny_ops.control.activity.store import STOPPED
 from nanny_ops.control.agents import agent_service
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import fleet
-from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import fleet, patch_status
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
-from nanny_ops.control.patching.store import unprotected_store as unprotected
+from nanny_ops.control.patching.store import unprotected_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.settings import Settings
@@ -61,15 +59,19 @@ class Overview:
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     """Return the overview."""
-    active = [agent for agent in agents.page(tx, person.teams, upkeep.MAX_ROWS, 0)[0] if agent.status != "revoked"]
+    active = [
+        agent for agent in agent_store.page(tx, person.teams, patch_status.MAX_ROWS, 0)[0] if agent.status != "revoked"
+    ]
     doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
     resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
-    failures, count = orders.standing_failures(tx, order_history.visible(person), micros(now - FAILURES_FOR), MAX_SHOWN)
+    failures, count = activity_store.standing_failures(
+        tx, order_history.visible(person), micros(now - FAILURES_FOR), MAX_SHOWN
+    )
     last_day = order_history.visible(person, since=micros(now - timedelta(days=1)))
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
     tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
-    bare = unprotected.recent(tx, person.teams, micros(now - FAILURES_FOR), MAX_SHOWN + 1)
+    bare = unprotected_store.recent(tx, person.teams, micros(now - FAILURES_FOR), MAX_SHOWN + 1)
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -79,14 +81,14 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
             agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id))
             for row in active
         ],
-        hosts=upkeep.assess(tx, active, (), (), now),
+        hosts=patch_status.assess(tx, active, (), (), now),
         rollouts=[row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]],
         maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         failures=order_history.with_names(tx, failures),
         failure_count=count,
         recent=order_history.page(tx, last_day, MAX_SHOWN)[0],
-        last_day=orders.count_by_status(tx, last_day),
+        last_day=activity_store.count_by_status(tx, last_day),
         unprotected=order_history.with_names(tx, bare),
-        policy_warnings=policies.warnings(tx, person.teams),
+        policy_warnings=policy_store.warnings(tx, person.teams),
     )

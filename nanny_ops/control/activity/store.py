@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollouts
 from nanny_ops.control.db.transaction import total_of
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN, Status
 
 State = Literal["", "open", "failed", "completed"]
@@ -50,16 +50,16 @@ class Filter:
         return found & (operations.c.created_at >= self.since) if self.since else found
 
 
-def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[Operation], int]:
+def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[StoredOrder], int]:
     """Return a page, newest first, and how many there are."""
     # An expression has no index: a few orders are found faster by agent or status than by a scan in order of time.
     created = operations.c.created_at + 0 if wanted.target or wanted.state == "open" else operations.c.created_at
     newest = select(operations).where(wanted.where()).order_by(created.desc(), operations.c.id)
-    found = [Operation(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]
+    found = [StoredOrder(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]
     return found, total_of(tx, operations, wanted.where(), len(found), limit, offset)
 
 
-def standing_failures(tx: Tx, wanted: Filter, since: int, limit: int) -> tuple[list[Operation], int]:
+def standing_failures(tx: Tx, wanted: Filter, since: int, limit: int) -> tuple[list[StoredOrder], int]:
     """Return the newest orders that failed since an instant and were not repeated with success, and their number."""
     later = operations.alias()
     same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]
@@ -76,7 +76,7 @@ def standing_failures(tx: Tx, wanted: Filter, since: int, limit: int) -> tuple[l
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)
     )
-    found = [Operation(**row._mapping) for row in rows]
+    found = [StoredOrder(**row._mapping) for row in rows]
     return found, total_of(tx, operations, chosen, len(found), limit, 0)
 
 

@@ -9,14 +9,14 @@ from typing import Any, BinaryIO, Literal
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import PIECE, OrderEvent
 from nanny_ops.control.orders import output
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import STREAMS, Outputs, Stream, read_text
 from nanny_ops.control.patching import batches
-from nanny_ops.control.patching.store import batch_store as store
+from nanny_ops.control.patching.store import batch_store
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import ENDED, OPEN, AnyKind
@@ -46,7 +46,7 @@ class Page:
 
     readable: bool
     events: Sequence[OrderEvent]
-    orders: Mapping[str, Operation]
+    orders: Mapping[str, StoredOrder]
     #: Counts of orders by outcome, once nothing more will happen.
     summary: dict[str, int] | None
 
@@ -55,15 +55,15 @@ def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datet
     """Return the events after a position. Raises NotFound."""
     if noun == "batch":
         batch = batches.visible(tx, person, key)
-        found = events.of_batch(tx, key, position, PAGE)
-        orders = operations.get_many(tx, {event.order_id for event in found})
+        found = event_store.of_batch(tx, key, position, PAGE)
+        orders = order_store.get_many(tx, {event.order_id for event in found})
         summary = _batch_summary(tx, key, now) if len(found) < PAGE else None
         return Page(_may_read(tx, person, batch, found, now), found, orders, summary)
-    order = operations.get_many(tx, [key]).get(key)
+    order = order_store.get_many(tx, [key]).get(key)
     if order is None or order.team_id not in person.teams or noun not in ("order", order.kind):
         raise NotFound(f"There is no {'run' if noun == 'playbook' else noun} '{key[:64]}'.")
     # Released clients of a run's own stream expect no events about its status.
-    found = events.of_order(tx, key, position, PAGE, type_="playbook" if noun == "playbook" else "")
+    found = event_store.of_order(tx, key, position, PAGE, type_="playbook" if noun == "playbook" else "")
     summary = {order.outcome or order.status: 1} if len(found) < PAGE and _is_final(order, now) else None
     return Page(_may_read(tx, person, order, found, now), found, {key: order}, summary)
 
@@ -105,7 +105,7 @@ class Reader:
             name, record = to_record(shown, page.orders.get(event.order_id))
             yield Message(event.seq, name, record)
 
-    async def _output(self, order: Operation, stream: Stream, event: OrderEvent) -> AsyncGenerator[Message, None]:
+    async def _output(self, order: StoredOrder, stream: Stream, event: OrderEvent) -> AsyncGenerator[Message, None]:
         """Yield a part of an output; if it takes several messages, only the last one moves the position."""
         file = await self._open(order, stream)
         if file is None:  # dropped because of its age
@@ -123,17 +123,17 @@ class Reader:
                     position, OUTPUT, WatchOutput(operation_id=order.id, stream=stream, offset=offset, text=decoded)
                 )
 
-    async def _open(self, order: Operation, stream: Stream) -> BinaryIO | None:
+    async def _open(self, order: StoredOrder, stream: Stream) -> BinaryIO | None:
         """Open an output; that of the result, if one has arrived since the order was read."""
         file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(order), stream)
         if file is None and order.result is None:
-            known = await self._database.read(lambda tx: operations.get_many(tx, [order.id]))
+            known = await self._database.read(lambda tx: order_store.get_many(tx, [order.id]))
             if order.id in known:
                 file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(known[order.id]), stream)
         return file
 
 
-def to_record(event: OrderEvent, order: Operation | None) -> tuple[str, WatchStatus | WatchStep | RecordEvent]:
+def to_record(event: OrderEvent, order: StoredOrder | None) -> tuple[str, WatchStatus | WatchStep | RecordEvent]:
     """Return an event's name and its record on the wire."""
     if event.type == "playbook" or order is None:
         return RECORD, RecordEvent(action="create", record={"run_id": event.order_id, **event.data})
@@ -146,14 +146,14 @@ def to_record(event: OrderEvent, order: Operation | None) -> tuple[str, WatchSta
 def _batch_summary(tx: Tx, key: str, now: datetime) -> dict[str, int] | None:
     """Count orders by outcome, None while something may still happen."""
     summary: dict[str, int] = {}
-    for status, outcome, number in store.summaries(tx, [key])[key]:
+    for status, outcome, number in batch_store.summaries(tx, [key])[key]:
         if status in OPEN:
             return None
         summary[outcome or status] = summary.get(outcome or status, 0) + number
-    return None if store.holds_targets(tx, key, micros(now)) else summary
+    return None if batch_store.holds_targets(tx, key, micros(now)) else summary
 
 
-def _is_final(order: Operation, now: datetime) -> bool:
+def _is_final(order: StoredOrder, now: datetime) -> bool:
     """Return whether an order is final: it has ended, and no job is known to be running on its target."""
     return order.status in ENDED and (order.held_until or 0) <= micros(now)
 
@@ -164,5 +164,5 @@ def _may_read(tx: Tx, person: Person, source: output.Source, found: Sequence[Ord
     return has_output and output.admit(tx, person, source, "live", now)
 
 
-def _receipt(order: Operation) -> str | None:
+def _receipt(order: StoredOrder) -> str | None:
     return (order.result or {}).get("receipt")

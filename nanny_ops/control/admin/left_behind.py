@@ -11,7 +11,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import token_store
 from nanny_ops.control.accounts.users import operates
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.schedules import schedule_service as schedules
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.user import LeftBehind
@@ -31,7 +31,7 @@ def end(tx: Tx, person: Person, user_id: str, now: datetime) -> list[LeftBehind]
     found = find(tx, person, now, user_id)
     for item in found:
         if item.kind == "schedule":
-            schedules.pause(tx, person, item.id, "", now)
+            schedule_service.pause(tx, person, item.id, "", now)
         else:
             tokens.revoke(tx, person, item.id, (*tokens.FLEET, *tokens.OWN), now)
     return [replace(item, ended=True) for item in found]

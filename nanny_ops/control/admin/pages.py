@@ -4,11 +4,11 @@ from typing import Annotated
 
 from fastapi import Form, Response
 
-from nanny_ops.control.admin import runtime_setting as service
-from nanny_ops.control.admin.api import config as api
+from nanny_ops.control.admin import runtime_setting
+from nanny_ops.control.admin.api import config as config_api
 from nanny_ops.control.console.form_values import texts
 from nanny_ops.control.console.page import AsVisit, make_router
-from nanny_ops.control.llm import api as llm_cache
+from nanny_ops.control.llm import api as llm_api
 
 router = make_router()
 LABELS = {
@@ -35,29 +35,31 @@ LABELS = {
 @router.get("/settings")
 async def show_settings(visit: AsVisit) -> Response:
     """Show the settings by group."""
-    settings = await api.list_settings(visit.person, visit.control)
-    cache = await llm_cache.get_cache_stats(visit.person, visit.control)
-    return visit.render("runtime_setting.html", cache=cache, settings=settings, groups=service.GROUPS, labels=LABELS)
+    settings = await config_api.list_settings(visit.person, visit.control)
+    cache = await llm_api.get_cache_stats(visit.person, visit.control)
+    return visit.render(
+        "runtime_setting.html", cache=cache, settings=settings, groups=runtime_setting.GROUPS, labels=LABELS
+    )
 
 
 @router.post("/settings")
 async def change_settings(visit: AsVisit) -> Response:
     """Store the fields that the person has edited, so that an old page does not undo a colleague's change."""
     sent = await texts(visit)
-    edited = [name for name in service.NAMES if name in sent and sent[name] != sent.get(f"was-{name}")]
-    await api.update_settings({name: sent[name].strip() or None for name in edited}, visit.person, visit.control)
+    edited = [name for name in runtime_setting.NAMES if name in sent and sent[name] != sent.get(f"was-{name}")]
+    await config_api.update_settings({name: sent[name].strip() or None for name in edited}, visit.person, visit.control)
     return visit.back("Settings saved." if edited else "Nothing was changed.")
 
 
 @router.post("/settings/cache")
 async def switch_cache(visit: AsVisit, enabled: Annotated[bool, Form()]) -> Response:
     """Switch the model cache on or off."""
-    await llm_cache.toggle_cache(llm_cache.CacheToggle(enabled=enabled), visit.person, visit.control)
+    await llm_api.toggle_cache(llm_api.CacheToggle(enabled=enabled), visit.person, visit.control)
     return visit.back(f"Model cache switched {'on' if enabled else 'off'}.")
 
 
 @router.post("/settings/cache/clear")
 async def empty_cache(visit: AsVisit) -> Response:
     """Delete the cached answers."""
-    cleared = await llm_cache.clear_cache(visit.person, visit.control)
+    cleared = await llm_api.clear_cache(visit.person, visit.control)
     return visit.back(f"Cached answers deleted: {cleared.deleted_entries}.")

@@ -2,29 +2,24 @@
 
 from datetime import datetime, timedelta
 
-from nanny_ops.control.accounts.store import user_store as user
-from nanny_ops.control.admin.store import retention_store as store
-from nanny_ops.control.agents.store import enrollment_store as enrollment
-from nanny_ops.control.agents.store import metrics_store as metrics
-from nanny_ops.control.chat import threads as thread
+from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.admin.store import retention_store
+from nanny_ops.control.agents.store import enrollment_store, metrics_store
+from nanny_ops.control.chat import threads
 from nanny_ops.control.db.database import DELETE_BATCH, Tx
-from nanny_ops.control.events.store import event_store as event
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.history import ROLLED_DAYS
 from nanny_ops.control.fleet.inventory import RAW_DAYS, TASK_DAYS
 from nanny_ops.control.fleet.rollup import DAY
 from nanny_ops.control.fleet.snapshot import KEPT_DAYS
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import snapshot_store as snapshot
-from nanny_ops.control.fleet.store import storage_store as storage
-from nanny_ops.control.fleet.store import task_store as task
-from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.fleet.store import inventory_store, snapshot_store, storage_store, task_store, usage_store
 from nanny_ops.control.investigations.store import drop_transcripts
-from nanny_ops.control.llm import store as llm_cache
-from nanny_ops.control.notifications import store as notification
+from nanny_ops.control.llm import store as llm_store
+from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.playbooks.play_report import MAX_ROWS
-from nanny_ops.control.playbooks.store import play_report_store as play_report
-from nanny_ops.control.schedules.store import schedule_run_store as schedule_run
+from nanny_ops.control.playbooks.store import play_report_store
+from nanny_ops.control.schedules.store import schedule_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import micros
 
@@ -46,11 +41,11 @@ def delete_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) 
     """Delete the output of a bounded number of old operations; return their number."""
     if not settings.output_retention_days:
         return 0
-    found = store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), BATCH_SIZE)
+    found = retention_store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), BATCH_SIZE)
     for operation_id in found:  # before the commit, so that an interrupted deletion is repeated
         outputs.forget(operation_id)
     drop_transcripts(tx, found)
-    store.mark_outputs_dropped(tx, found, micros(now))
+    retention_store.mark_outputs_dropped(tx, found, micros(now))
     return len(found)
 
 
@@ -61,10 +56,12 @@ def delete_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetim
     """
     if not settings.operation_retention_days:
         return 0
-    found = store.old(tx, micros(now - timedelta(days=settings.operation_retention_days)), micros(now), BATCH_SIZE)
+    found = retention_store.old(
+        tx, micros(now - timedelta(days=settings.operation_retention_days)), micros(now), BATCH_SIZE
+    )
     for operation_id in found:
         outputs.forget(operation_id)
-    store.drop(tx, found)
+    retention_store.drop(tx, found)
     return len(found)
 
 
@@ -72,7 +69,7 @@ def delete_batches(tx: Tx, settings: Settings, now: datetime) -> int:
     """Delete a bounded number of old batches whose orders were deleted; return their number."""
     if not settings.operation_retention_days:
         return 0
-    return store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), BATCH_SIZE)
+    return retention_store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), BATCH_SIZE)
 
 
 def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
@@ -81,22 +78,22 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     After a long pause, or a shorter retention, millions are due: deleting in steps lets other writes run.
     """
     dropped = (
-        usage.delete_old(tx, micros(now - timedelta(days=RAW_DAYS))),
-        usage.delete_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
-        schedule_run.delete_old(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
-        llm_cache.delete_old(tx, micros(now)),
-        notification.delete_old(tx, micros(now - timedelta(days=NOTIFICATION_DAYS))),
-        task.delete_old(tx, micros(now - timedelta(days=TASK_DAYS))),
-        metrics.delete_old(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
-        event.delete_old(tx, micros(now - timedelta(hours=settings.event_retention_hours))),
+        usage_store.delete_old(tx, micros(now - timedelta(days=RAW_DAYS))),
+        usage_store.delete_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
+        schedule_run_store.delete_old(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
+        llm_store.delete_old(tx, micros(now)),
+        notification_store.delete_old(tx, micros(now - timedelta(days=NOTIFICATION_DAYS))),
+        task_store.delete_old(tx, micros(now - timedelta(days=TASK_DAYS))),
+        metrics_store.delete_old(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
+        event_store.delete_old(tx, micros(now - timedelta(hours=settings.event_retention_hours))),
     )
     if settings.play_report_days:
-        play_report.delete_old(tx, micros(now - timedelta(days=settings.play_report_days)))
-    play_report.delete_excess(tx, MAX_ROWS)
-    thread.delete_old(tx, settings, now)
-    snapshot.delete_old(tx, micros(now - timedelta(days=KEPT_DAYS)))
-    storage.delete_old(tx, micros(now - timedelta(days=STORAGE_DAYS)))
-    inventory.delete_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
-    enrollment.delete_expired_codes(tx, micros(now - timedelta(hours=DEVICE_CODE_HOURS)))
-    user.delete_expired_tokens(tx, micros(now))
+        play_report_store.delete_old(tx, micros(now - timedelta(days=settings.play_report_days)))
+    play_report_store.delete_excess(tx, MAX_ROWS)
+    threads.delete_old(tx, settings, now)
+    snapshot_store.delete_old(tx, micros(now - timedelta(days=KEPT_DAYS)))
+    storage_store.delete_old(tx, micros(now - timedelta(days=STORAGE_DAYS)))
+    inventory_store.delete_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
+    enrollment_store.delete_expired_codes(tx, micros(now - timedelta(hours=DEVICE_CODE_HOURS)))
+    user_store.delete_expired_tokens(tx, micros(now))
     return max(dropped) >= DELETE_BATCH

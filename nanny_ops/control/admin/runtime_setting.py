@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.admin.store import runtime_setting_store as store
+from nanny_ops.control.admin.store import runtime_setting_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
@@ -47,7 +47,9 @@ class RuntimeSetting:
 
 async def refresh(database: Database, settings: Settings) -> None:
     """Put the stored values into this process's settings, which are otherwise frozen."""
-    stored = Settings.model_validate({k: v for k, v in (await database.read(store.read)).items() if k in NAMES})
+    stored = Settings.model_validate(
+        {k: v for k, v in (await database.read(runtime_setting_store.read)).items() if k in NAMES}
+    )
     vars(settings).update({name: getattr(stored, name) for name in NAMES.keys() - settings.model_fields_set})
 
 
@@ -61,7 +63,7 @@ def change(tx: Tx, person: Person, settings: Settings, values: Mapping[str, int 
     """Store values; None restores the default. Raises Forbidden, ValidationFailed, Conflict."""
     if not person.is_admin:
         raise Forbidden("Only an admin of the installation may change settings.")
-    stored = store.read(tx)
+    stored = runtime_setting_store.read(tx)
     for name, given in values.items():
         value, default = _check(name, given), str(Settings.model_fields[name].default)
         if name in settings.model_fields_set:
@@ -69,9 +71,9 @@ def change(tx: Tx, person: Person, settings: Settings, values: Mapping[str, int 
         if value == (before := stored.get(name, default)):
             continue
         if value == default:
-            store.remove(tx, name)
+            runtime_setting_store.remove(tx, name)
         else:
-            store.put(tx, name, value)
+            runtime_setting_store.put(tx, name, value)
         audit.note(tx, "setting.change", name, now, before=before, after=value)
 
 

@@ -13,22 +13,21 @@ from typing import cast
 
 from nanny_ops.control.accounts import account, audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as store
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.accounts.store.team_store import Team
 from nanny_ops.control.admin import left_behind
-from nanny_ops.control.admin.store import team_content_store as content
+from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.agents.agent_service import seen_by
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import data_handover
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
-from nanny_ops.control.rollouts import approval as rollout_approval
+from nanny_ops.control.rollouts import approval
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import team as wire
 from nanny_ops.protocol.clock import from_micros, micros, stamp
@@ -45,13 +44,15 @@ CONTENT_HINT = "Move its agents ('nanny-ops agent move'); 'purge' (--purge) dele
 
 def page(tx: Tx, person: Person, limit: int, offset: int, name: str = "") -> tuple[list[wire.Team], int]:
     """Return a page of a person's teams by name, and the total number."""
-    found, total = store.page(tx, person.teams, limit, offset, name)
+    found, total = team_store.page(tx, person.teams, limit, offset, name)
     return [to_response(person, team) for team in found], total
 
 
 def detail(tx: Tx, person: Person, team: Team, now: datetime) -> wire.TeamDetail:
     """Return a team with counts of its content."""
-    return wire.TeamDetail(**vars(to_response(person, team)), content=content.count(tx, team.id, micros(now)))
+    return wire.TeamDetail(
+        **vars(to_response(person, team)), content=team_content_store.count(tx, team.id, micros(now))
+    )
 
 
 def to_response(person: Person, team: Team) -> wire.Team:
@@ -76,7 +77,7 @@ def add(tx: Tx, person: Person, request: wire.TeamRequest, now: datetime) -> Tea
     _require_installation_admin(tx, person)
     name = _free(tx, request.name)
     team_id = f"team-{uuid.uuid4()}"
-    store.add(tx, team_id, name, micros(now))
+    team_store.add(tx, team_id, name, micros(now))
     audit.note(tx, "team.add", team_id, now, team_id, name=name)
     return _get(tx, team_id)
 
@@ -87,7 +88,7 @@ def rename(tx: Tx, person: Person, named: str, request: wire.TeamRequest, now: d
     team = visible(tx, person, named)
     if request.name != team.name:
         name = _free(tx, request.name)
-        store.change(tx, team.id, name=name)
+        team_store.change(tx, team.id, name=name)
         audit.note(tx, "team.rename", team.id, now, team.id, name=name, before=team.name)
     return _get(tx, team.id)
 
@@ -99,18 +100,18 @@ def remove(tx: Tx, person: Person, named: str, outputs: Outputs, now: datetime, 
     """
     _require_installation_admin(tx, person)
     team = visible(tx, person, named)
-    if team.id == store.DEFAULT:
+    if team.id == team_store.DEFAULT:
         raise Conflict(f"The team '{team.name}' is built in and cannot be removed; it can be renamed.")
     proxmox_store.lock(tx)
-    left = content.count(tx, team.id, micros(now))
+    left = team_content_store.count(tx, team.id, micros(now))
     if remaining := {kind: left[kind] for kind in left if not purge or kind in BLOCKING_CONTENT}:
         listed = ", ".join(f"{number} {kind if number > 1 else kind[:-1]}" for kind, number in remaining.items())
         raise Conflict(
             f"The team '{team.name}' is not empty: {listed}. {PURGE_HINT if purge else CONTENT_HINT}", content=remaining
         )
-    for operation_id in content.operation_ids(tx, team.id):
+    for operation_id in team_content_store.operation_ids(tx, team.id):
         outputs.forget(operation_id)
-    content.drop(tx, team.id)
+    team_content_store.drop(tx, team.id)
     audit.note(tx, "team.remove", team.id, now, team.id, name=team.name, purged=left)
     return team
 
@@ -118,7 +119,7 @@ def remove(tx: Tx, person: Person, named: str, outputs: Outputs, now: datetime, 
 def members(tx: Tx, person: Person, named: str, limit: int, offset: int) -> tuple[list[wire.Member], int]:
     """Return a page of the people in a team. Raises NotFound, Forbidden."""
     team_id = person.team_for("admin", named=named)
-    found, total = store.members(tx, team_id, limit, offset)
+    found, total = team_store.members(tx, team_id, limit, offset)
     return [_member(team) for team in found], total
 
 
@@ -131,14 +132,14 @@ def set_member(
     change all. Raises NotFound, Forbidden, Conflict.
     """
     team_id, user = _resolve_member(tx, person, named, actor)
-    before = store.roles_of(tx, user.id).get(team_id)
+    before = team_store.roles_of(tx, user.id).get(team_id)
     if before != request.role:
         account.spare_admins(tx, person, user, "change")
-        store.leave(tx, user.id, team_id)
-        store.join(tx, user.id, team_id, request.role)
+        team_store.leave(tx, user.id, team_id)
+        team_store.join(tx, user.id, team_id, request.role)
         audit.note(tx, "team.member", user.id, now, team_id, email=user.email, role=request.role, before=before or "")
-        rollout_approval.drop_lapsed(tx, now)
-    member = _member(store.Member(user.id, user.email, user.name, request.role, user.disabled))
+        approval.drop_lapsed(tx, now)
+    member = _member(team_store.Member(user.id, user.email, user.name, request.role, user.disabled))
     left = left_behind.find(tx, person.within(team_id), now, user.id)
     return replace(member, left_behind=left), before != request.role
 
@@ -149,15 +150,15 @@ def remove_member(tx: Tx, person: Person, named: str, actor: str, now: datetime,
     Raises NotFound, Forbidden, Conflict.
     """
     team_id, user = _resolve_member(tx, person, named, actor)
-    role = store.roles_of(tx, user.id).get(team_id)
+    role = team_store.roles_of(tx, user.id).get(team_id)
     if role is None:
         raise NotFound(f"{user.email} is not in this team.")
     account.spare_admins(tx, person, user, "change")
-    store.leave(tx, user.id, team_id)
+    team_store.leave(tx, user.id, team_id)
     audit.note(tx, "team.member", user.id, now, team_id, email=user.email, role="", before=role)
-    rollout_approval.drop_lapsed(tx, now)
+    approval.drop_lapsed(tx, now)
     left = left_behind.settle(tx, person.within(team_id), user.id, now, ends=ends)
-    return replace(_member(store.Member(user.id, user.email, user.name, role, user.disabled)), left_behind=left)
+    return replace(_member(team_store.Member(user.id, user.email, user.name, role, user.disabled)), left_behind=left)
 
 
 def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: datetime) -> list[str]:
@@ -173,7 +174,7 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
     account.require_current_rights(tx, person)
     if agent.team_id == team_id:
         return []
-    moving = agents.of_cluster(tx, agent.cluster_pk, agent.team_id) if agent.cluster_pk else [agent]
+    moving = agent_store.of_cluster(tx, agent.cluster_pk, agent.team_id) if agent.cluster_pk else [agent]
     others = sorted(item.hostname for item in moving if item.id != agent.id and item.status != "revoked")
     if others and not request.cluster:
         raise Conflict(
@@ -183,7 +184,7 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
         )
     ids = [item.id for item in moving]
     _cancel_scans(tx, ids, now)
-    content.move(tx, ids, _joined(tx, agent, team_id), agent.team_id, team_id)
+    team_content_store.move(tx, ids, _joined(tx, agent, team_id), agent.team_id, team_id)
     for item in moving:
         for where in (agent.team_id, team_id):  # logged for admins of both teams
             audit.note(
@@ -207,23 +208,23 @@ def _joined(tx: Tx, agent: Agent, team_id: str) -> str | None:
 
 def _cancel_scans(tx: Tx, agent_ids: list[str], now: datetime) -> None:
     """Cancel scheduled dry runs that have not started. Raises Conflict if another order is open."""
-    found = [order for agent_id in agent_ids for order in orders.open_of(tx, agent_id)]
+    found = [order for agent_id in agent_ids for order in order_store.open_of(tx, agent_id)]
     own = [order for order in found if order.created_by == SCAN_AUTHOR and order.status != Status.RUNNING]
     if left := Counter(order.kind for order in found if order not in own):
         listed = ", ".join(f"{kind} {number}" for kind, number in sorted(left.items()))
         raise Conflict(f"Orders of these agents have not ended ({listed}); cancel them or wait.", open=dict(left))
     for order in own:
         reason = "The agent was moved to another team."
-        operations.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
+        lifecycle.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
 
 
-def _resolve_member(tx: Tx, person: Person, named: str, actor: str) -> tuple[str, users.User]:
+def _resolve_member(tx: Tx, person: Person, named: str, actor: str) -> tuple[str, user_store.User]:
     team_id = person.team_for("admin", named=named)
     account.require_current_rights(tx, person)
-    user = users.by_email(tx, actor) if "@" in actor else users.get(tx, actor)
-    if user is None or team_id not in store.roles_of(tx, user.id):
+    user = user_store.by_email(tx, actor) if "@" in actor else user_store.get(tx, actor)
+    if user is None or team_id not in team_store.roles_of(tx, user.id):
         own = account.reach(person)
-        user = None if user is None else users.get_locked(tx, user.id, own)
+        user = None if user is None else user_store.get_locked(tx, user.id, own)
     if user is None:
         raise NotFound(
             f"There is no account '{actor[:255]}' that you may add. Create one with 'nanny-ops user add', or ask an "
@@ -248,20 +249,20 @@ def _free(tx: Tx, name: str) -> str:
         raise ValidationFailed(
             "name: use lower-case letters, digits, '.', '_' and '-', and begin with a letter or digit.", field="name"
         )
-    known = store.names(tx)
+    known = team_store.names(tx)
     if name in known or name in known.values():
         raise Conflict(f"There is a team '{name}' already.")
     return name
 
 
 def _get(tx: Tx, team_id: str) -> Team:
-    found, _ = store.page(tx, [team_id], 1, 0)
+    found, _ = team_store.page(tx, [team_id], 1, 0)
     if not found:
         raise NotFound(f"The team '{team_id[:64]}' was removed.")
     return found[0]
 
 
-def _member(member: store.Member) -> wire.Member:
+def _member(member: team_store.Member) -> wire.Member:
     return wire.Member(
         user_id=member.user_id,
         email=member.email,

@@ -8,15 +8,12 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents import node_claim
-from nanny_ops.control.agents.store import agent_store as store
-from nanny_ops.control.agents.store import duplicate_store as duplicates
-from nanny_ops.control.agents.store import enrollment_store as enrollments
+from nanny_ops.control.agents.store import agent_store, duplicate_store, enrollment_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.agents.store.duplicate_store import Duplicate
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import data_handover
-from nanny_ops.control.fleet.store import fact_store as facts
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import fact_store, proxmox_store
 from nanny_ops.errors import Conflict, Forbidden, NotFound, Unavailable
 from nanny_ops.protocol import agent as wire
 from nanny_ops.protocol.agent import BreakerState, UnreadSection
@@ -48,7 +45,7 @@ def seen_by(tx: Tx, caller: Principal, agent_id: str) -> Agent:
     """Return an agent of the person's teams, or the requesting agent itself. Raises NotFound or Forbidden."""
     if isinstance(caller, HostAgent) and caller.id != agent_id:
         raise Forbidden("An agent may only read its own status.")
-    found = store.get(tx, agent_id, caller.teams)
+    found = agent_store.get(tx, agent_id, caller.teams)
     if found is None:
         raise NotFound(f"There is no agent '{agent_id}'.")
     return found
@@ -56,7 +53,7 @@ def seen_by(tx: Tx, caller: Principal, agent_id: str) -> Agent:
 
 def require_current_team(tx: Tx, caller: HostAgent) -> None:
     """Raise Unavailable if the agent was moved to another team, which the session cache does not have yet."""
-    found = store.find(tx, caller.id)
+    found = agent_store.find(tx, caller.id)
     if found is not None and found.team_id != caller.team_id:
         raise Unavailable("This agent was moved to another team a moment ago; send the request again.")
 
@@ -66,11 +63,11 @@ def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
     agent = seen_by(tx, person, agent_id)
     person.require(agent.team_id, "operator", "enrol")
     if agent.status != "revoked":
-        proxmox.lock(tx)  # before the agent's row, as a report does
-        store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
-        enrollments.revoke_families(tx, agent.id, micros(now))
+        proxmox_store.lock(tx)  # before the agent's row, as a report does
+        agent_store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
+        enrollment_store.revoke_families(tx, agent.id, micros(now))
         audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
-        duplicates.delete_for_agent(tx, agent.id)
+        duplicate_store.delete_for_agent(tx, agent.id)
         node_claim.release(tx, agent, now)
         data_handover.hand_over(tx, seen_by(tx, person, agent_id), micros(now))
     return seen_by(tx, person, agent_id)
@@ -90,12 +87,12 @@ def confirm(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
 
 def duplicated(tx: Tx, found: Sequence[Agent], now: datetime) -> Mapping[str, Duplicate]:
     """Return, by agent id, which of these agents are duplicates."""
-    return duplicates.get_many(tx, [agent.id for agent in found], micros(now))
+    return duplicate_store.get_many(tx, [agent.id for agent in found], micros(now))
 
 
 def unread(tx: Tx, found: Sequence[Agent]) -> Mapping[str, list[UnreadSection]]:
     """Return, by agent id, the sections of Proxmox VE that agents cannot read, with the reason."""
-    lines = facts.section_failures(tx, [agent.id for agent in found], FIRST)
+    lines = fact_store.section_failures(tx, [agent.id for agent in found], FIRST)
     return {
         agent_id: [
             UnreadSection(section=fact.section, state=fact.state, privilege=fact.privilege, reason=fact.reason)

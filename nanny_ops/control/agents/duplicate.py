@@ -10,14 +10,13 @@ from datetime import datetime, timedelta
 
 import structlog
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import duplicate_store as store
+from nanny_ops.control.agents.store import agent_store, duplicate_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.agents.store.duplicate_store import Duplicate
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.support.rate_counter import RateCounter
 from nanny_ops.protocol.clock import micros, stamp
 
@@ -62,29 +61,37 @@ class Replacements:
 
 def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
     """Mark an agent as a duplicate; emit an event if that is new."""
-    agent = agents.find(tx, agent_id)
+    agent = agent_store.find(tx, agent_id)
     if agent is None or agent.status == "revoked":
         return
     until = micros(now + EXPIRY) if reason == REPLACED else None
-    known = store.get_many(tx, [agent_id], micros(now)).get(agent_id)
+    known = duplicate_store.get_many(tx, [agent_id], micros(now)).get(agent_id)
     if known is not None:
         if known.until is not None or reason == COPIED:
-            store.put(tx, replace(known, until=until, reason=reason))
+            duplicate_store.put(tx, replace(known, until=until, reason=reason))
         return
-    store.put(tx, Duplicate(agent_id, agent.team_id, micros(now), until, reason))
+    duplicate_store.put(tx, Duplicate(agent_id, agent.team_id, micros(now), until, reason))
     detail = {"agent_id": agent_id, "hostname": agent.hostname, "since": stamp(now), "reason": reason}
     payload = {"action": "create", "record": detail}
-    events.log(tx, team_id=agent.team_id, topic=TOPIC, subject=agent_id, kind=KIND, payload=payload, at=micros(now))
-    _emit(tx, agent, "agent.duplicate", now, reason=explain(store.get_many(tx, [agent_id], micros(now))[agent_id]))
+    event_store.log(
+        tx, team_id=agent.team_id, topic=TOPIC, subject=agent_id, kind=KIND, payload=payload, at=micros(now)
+    )
+    _emit(
+        tx,
+        agent,
+        "agent.duplicate",
+        now,
+        reason=explain(duplicate_store.get_many(tx, [agent_id], micros(now))[agent_id]),
+    )
     log.warning("duplicate identity", agent=agent_id, hostname=agent.hostname, reason=reason)
 
 
 def clear(tx: Tx, agent_id: str, now: datetime) -> bool:
     """Let an agent get orders again; return whether it was a duplicate."""
-    agent = agents.find(tx, agent_id)
-    if agent is None or not store.get_many(tx, [agent_id], micros(now)):
+    agent = agent_store.find(tx, agent_id)
+    if agent is None or not duplicate_store.get_many(tx, [agent_id], micros(now)):
         return False
-    store.delete_for_agent(tx, agent_id)
+    duplicate_store.delete_for_agent(tx, agent_id)
     _emit(tx, agent, "agent.confirmed", now)
     return True
 
@@ -103,12 +110,14 @@ def explain(duplicate: Duplicate) -> str:
 
 def refusal(tx: Tx, team_id: str, agent_id: str, now: datetime) -> str:
     """Return why an agent gets no orders; empty if it does."""
-    found = tx.found(("duplicates", team_id), lambda: store.of_team(tx, team_id, micros(now))).get(agent_id)
+    found = tx.found(("duplicates", team_id), lambda: duplicate_store.of_team(tx, team_id, micros(now))).get(agent_id)
     return f"The agent is a duplicate. {explain(found)}" if found else ""
 
 
 def _emit(tx: Tx, agent: Agent, kind: str, now: datetime, **detail: str) -> None:
     name, scope = agent.hostname.partition(".")[0], agent.cluster_pk or agent.id
-    where = change.Place(agent.team_id, scope, agent.cluster_pk, inventory.cluster_name(tx, scope))
-    event = change.Change(kind, f"node/{name}"[:64], name=name, node=name, detail={"agent_id": agent.id, **detail})
-    change.emit(tx, where, [event], micros(now))
+    where = fleet_events.Place(agent.team_id, scope, agent.cluster_pk, inventory_store.cluster_name(tx, scope))
+    event = fleet_events.Change(
+        kind, f"node/{name}"[:64], name=name, node=name, detail={"agent_id": agent.id, **detail}
+    )
+    fleet_events.emit(tx, where, [event], micros(now))

@@ -13,9 +13,8 @@ from typing import Any
 from nanny_ops.control.accounts import audit, tokens
 from nanny_ops.control.accounts.keyring import Keyring, digest
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.agents import duplicate
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import enrollment_store as store
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents.store import agent_store, enrollment_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.scripts.signature import offered
 from nanny_ops.errors import (
@@ -64,9 +63,9 @@ def start(tx: Tx, request: DeviceAuthStart, peer: str, public_url: str, now: dat
     device_code, user_code = str(uuid.uuid4()), _free_user_code(tx)
     claims = {"hostname": request.hostname, "all_ips": list(request.all_ips), "name": request.name}
     expires = micros(now + timedelta(seconds=DEVICE_CODE_LIFETIME))
-    store.add_code(
+    enrollment_store.add_code(
         tx,
-        store.DeviceCode(
+        enrollment_store.DeviceCode(
             digest(device_code), user_code, "pending", claims, peer, POLL_INTERVAL, None, micros(now), expires
         ),
     )
@@ -100,7 +99,7 @@ def decide(tx: Tx, person: Person, user_code: str, *, allow: bool, now: datetime
     """
     team_id = person.team_for("operator", "enrol", team) if allow else person.teams_for("operator", "enrol")[0]
     code = _undecided(tx, user_code, now)
-    store.change_code(
+    enrollment_store.change_code(
         tx,
         code.device_hash,
         status="approved" if allow else "denied",
@@ -114,7 +113,7 @@ def decide(tx: Tx, person: Person, user_code: str, *, allow: bool, now: datetime
 
 def register(tx: Tx, request: Register, peer: str, keyring: Keyring, now: datetime) -> Outcome:
     """Answer a poll: tokens if a user has allowed the request, else an error of RFC 8628."""
-    code = store.code_by_device(tx, digest(request.device_code))
+    code = enrollment_store.code_by_device(tx, digest(request.device_code))
     if code is None:
         return Outcome(refusal=InvalidGrant("Unknown device code; start the enrolment again."))
     refusal = _refusal(code, now)
@@ -123,13 +122,13 @@ def register(tx: Tx, request: Register, peer: str, keyring: Keyring, now: dateti
     if refusal is not None:
         return Outcome(refusal=refusal)
     if (difference := _differs(code, request)) is not None:
-        store.change_code(tx, code.device_hash, status="denied")
+        enrollment_store.change_code(tx, code.device_hash, status="denied")
         return Outcome(
             refusal=AccessDenied(f"{difference} differs from the request that was approved; start the enrolment again.")
         )
     hostname = request.hostname or code.claims.get("hostname", "")
     agent = _enroll(tx, request, now, team_id=code.team_id or "", hostname=hostname, enrolled_by=code.decided_by)
-    store.change_code(tx, code.device_hash, status="used", agent_id=agent.id)
+    enrollment_store.change_code(tx, code.device_hash, status="used", agent_id=agent.id)
     return Outcome(_tokens(tx, keyring, _family(tx, agent, now), now))
 
 
@@ -142,7 +141,7 @@ def register_with_token(
     """
     token = tokens.allowed(tx, secret, peer, now)
     attempt = digest(f"{token.id}|{request.attempt!a}") if request.attempt else None
-    agent = agents.by_attempt(tx, attempt) if attempt else None
+    agent = agent_store.by_attempt(tx, attempt) if attempt else None
     if agent is None:
         tokens.spend(tx, token, now)
         values = {"tags": token.tags, "attempt": attempt, "enrolled_by": token.id}
@@ -150,7 +149,7 @@ def register_with_token(
     elif agent.status == "revoked":
         raise AgentRevoked
     else:  # only the last response counts: a client that repeats has lost the earlier one
-        store.revoke_families(tx, agent.id, micros(now))
+        enrollment_store.revoke_families(tx, agent.id, micros(now))
     return _tokens(tx, keyring, _family(tx, agent, now), now)
 
 
@@ -161,10 +160,10 @@ def refresh(tx: Tx, request: Refresh, keyring: Keyring, now: datetime) -> Outcom
     copied, which revokes the family (RFC 9700, section 4.14).
     """
     claims = keyring.read_refresh(request.refresh_token)
-    family = store.family(tx, claims.family)
+    family = enrollment_store.family(tx, claims.family)
     if family is None or not keyring.is_genuine(request.refresh_token, claims, family.salt):
         return Outcome(refusal=InvalidGrant("Unknown refresh token; enrol the agent again."))
-    agent = agents.find(tx, family.agent_id)
+    agent = agent_store.find(tx, family.agent_id)
     if agent is None or agent.status == "revoked":
         return Outcome(refusal=AgentRevoked())
     if family.revoked_at is not None:
@@ -176,12 +175,12 @@ def refresh(tx: Tx, request: Refresh, keyring: Keyring, now: datetime) -> Outcom
             )
         )
     if claims.generation < family.generation - 1:
-        store.change_family(tx, family.id, revoked_at=micros(now))
-        duplicate.flag(tx, agent.id, duplicate.COPIED, now)
+        enrollment_store.change_family(tx, family.id, revoked_at=micros(now))
+        duplicate_service.flag(tx, agent.id, duplicate_service.COPIED, now)
         audit.note(tx, "refresh.reused", agent.id, now, agent.team_id, hostname=agent.hostname)
         return Outcome(refusal=InvalidGrant("This refresh token was used before; enrol the agent again."))
     newest = max(family.generation, claims.generation + 1)
-    store.change_family(tx, family.id, generation=newest, used_at=micros(now))
+    enrollment_store.change_family(tx, family.id, generation=newest, used_at=micros(now))
     return Outcome(_tokens(tx, keyring, replace(family, generation=newest), now))
 
 
@@ -191,8 +190,8 @@ def identity(tx: Tx, agent: HostAgent, expires: float) -> AgentIdentity:
     return AgentIdentity(agent_id=agent.id, expires_at=until, signing_keys=offered(tx, agent.team_id))
 
 
-def _undecided(tx: Tx, user_code: str, now: datetime) -> store.DeviceCode:
-    code = store.code_by_user(tx, "".join(sign for sign in user_code.upper() if sign.isalnum()))
+def _undecided(tx: Tx, user_code: str, now: datetime) -> enrollment_store.DeviceCode:
+    code = enrollment_store.code_by_user(tx, "".join(sign for sign in user_code.upper() if sign.isalnum()))
     if code is None or code.expires_at <= micros(now):
         raise NotFound("No agent is waiting with this code. Codes expire after ten minutes.")
     if code.status != "pending":
@@ -200,7 +199,7 @@ def _undecided(tx: Tx, user_code: str, now: datetime) -> store.DeviceCode:
     return code
 
 
-def _refusal(code: store.DeviceCode, now: datetime) -> Exception | None:
+def _refusal(code: enrollment_store.DeviceCode, now: datetime) -> Exception | None:
     if code.status == "used":
         return InvalidGrant("This device code was already used.")
     if code.status == "denied":
@@ -210,13 +209,13 @@ def _refusal(code: store.DeviceCode, now: datetime) -> Exception | None:
     return None
 
 
-def _polled(tx: Tx, code: store.DeviceCode, request: Register, peer: str, now: datetime) -> Exception:
+def _polled(tx: Tx, code: enrollment_store.DeviceCode, request: Register, peer: str, now: datetime) -> Exception:
     early = code.polled_at is not None and micros(now) - code.polled_at < code.poll_interval * 900_000  # 10 % jitter
     # Show the user the data of the poll if the first request had none.
     fields = {
         name: getattr(request, name) for name in (*IDENTITY_FIELDS, "platform", "version") if getattr(request, name)
     }
-    store.change_code(
+    enrollment_store.change_code(
         tx,
         code.device_hash,
         polled_at=micros(now),
@@ -227,7 +226,7 @@ def _polled(tx: Tx, code: store.DeviceCode, request: Register, peer: str, now: d
     return SlowDown() if early else AuthorizationPending()
 
 
-def _differs(code: store.DeviceCode, request: Register) -> str | None:
+def _differs(code: enrollment_store.DeviceCode, request: Register) -> str | None:
     for name in IDENTITY_FIELDS:
         shown, claimed = code.claims.get(name), getattr(request, name)
         if shown and claimed and shown != claimed and sorted(shown) != sorted(claimed):
@@ -235,8 +234,8 @@ def _differs(code: store.DeviceCode, request: Register) -> str | None:
     return None
 
 
-def _enroll(tx: Tx, request: Register | RegisterWithToken, now: datetime, **values: Any) -> agents.Agent:
-    agent = agents.Agent(
+def _enroll(tx: Tx, request: Register | RegisterWithToken, now: datetime, **values: Any) -> agent_store.Agent:
+    agent = agent_store.Agent(
         id=f"agent-{uuid.uuid4()}",
         platform=request.platform,
         platform_family=request.platform_family,
@@ -249,18 +248,20 @@ def _enroll(tx: Tx, request: Register | RegisterWithToken, now: datetime, **valu
         created_at=micros(now),
         **values,
     )
-    agents.add(tx, agent)
+    agent_store.add(tx, agent)
     audit.note(tx, "enrol", agent.id, now, agent.team_id, hostname=agent.hostname, allowed_by=agent.enrolled_by)
     return agent
 
 
-def _family(tx: Tx, agent: agents.Agent, now: datetime) -> store.RefreshFamily:
-    family = store.RefreshFamily(uuid.uuid4().hex, agent.id, agent.team_id, 1, secrets.token_hex(16), micros(now))
-    store.add_family(tx, family)
+def _family(tx: Tx, agent: agent_store.Agent, now: datetime) -> enrollment_store.RefreshFamily:
+    family = enrollment_store.RefreshFamily(
+        uuid.uuid4().hex, agent.id, agent.team_id, 1, secrets.token_hex(16), micros(now)
+    )
+    enrollment_store.add_family(tx, family)
     return family
 
 
-def _tokens(tx: Tx, keyring: Keyring, family: store.RefreshFamily, now: datetime) -> TokenAnswer:
+def _tokens(tx: Tx, keyring: Keyring, family: enrollment_store.RefreshFamily, now: datetime) -> TokenAnswer:
     return TokenAnswer(
         access_token=keyring.access_token(family.agent_id, "agent", now),
         refresh_token=keyring.refresh_token(family.id, family.generation, family.salt),
@@ -269,12 +270,12 @@ def _tokens(tx: Tx, keyring: Keyring, family: store.RefreshFamily, now: datetime
     )
 
 
-def _is_stale(family: store.RefreshFamily, now: datetime) -> bool:
+def _is_stale(family: enrollment_store.RefreshFamily, now: datetime) -> bool:
     return from_micros(family.used_at or family.created_at) + timedelta(days=REFRESH_DAYS) <= now
 
 
 def _free_user_code(tx: Tx) -> str:
     while True:
         code = "".join(secrets.choice(USER_CODE_ALPHABET) for _ in range(USER_CODE_LENGTH))
-        if store.code_by_user(tx, code) is None:
+        if enrollment_store.code_by_user(tx, code) is None:
             return code

@@ -6,10 +6,8 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import metrics_store as store
-from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store, metrics_store, policy_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.errors import Forbidden, ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
@@ -58,20 +56,20 @@ class Readings:
             "memory_total": reading.memory_total,
             "disk_usage": reading.disk_usage,
             "load_avg_1": reading.load_avg_1,
-            "body": store.packed(raw),
+            "body": metrics_store.packed(raw),
             "received_at": received,
         }
         described = _description(reading)
         if self._known.get(agent.id) != described:
-            await database.write(lambda tx: agents.change(tx, agent.id, **_columns(described)))
+            await database.write(lambda tx: agent_store.change(tx, agent.id, **_columns(described)))
             self._remember(agent.id, described)
         rows = [
-            (store.insert_statement(on_sqlite=database.sqlite), row),
-            (agents.SEEN, {"agent": agent.id, "seen": received}),
+            (metrics_store.insert_statement(on_sqlite=database.sqlite), row),
+            (agent_store.SEEN, {"agent": agent.id, "seen": received}),
         ]
         if reading.policy is not None:
-            policy_row = policy.row(agent.id, agent.team_id, reading.policy, instant)
-            rows.append((policies.insert_statement(on_sqlite=database.sqlite), policy_row))
+            policy_row = policies.row(agent.id, agent.team_id, reading.policy, instant)
+            rows.append((policy_store.insert_statement(on_sqlite=database.sqlite), policy_row))
         await database.append_all(*rows)
 
     def _remember(self, agent_id: str, described: Description) -> None:
@@ -86,13 +84,13 @@ def between(since: str | None, until: str | None) -> tuple[int | None, int | Non
 
 
 def page(
-    tx: Tx, agent: agents.Agent, stretch: tuple[int | None, int | None], limit: int, offset: int
-) -> tuple[list[store.Reading], int]:
+    tx: Tx, agent: agent_store.Agent, stretch: tuple[int | None, int | None], limit: int, offset: int
+) -> tuple[list[metrics_store.Reading], int]:
     """Return a page of an agent's readings in a period, newest first, and their total number."""
-    return store.page(tx, agent.id, (agent.team_id,), stretch, limit, offset)
+    return metrics_store.page(tx, agent.id, (agent.team_id,), stretch, limit, offset)
 
 
-def to_response(reading: store.Reading) -> bytes:
+def to_response(reading: metrics_store.Reading) -> bytes:
     """Return a reading as JSON that embeds the stored text."""
     at, received = stamp_micros(reading.at), stamp_micros(reading.received_at)
     return f'{{"at":"{at}","received_at":"{received}","reading":'.encode() + reading.body + b"}"

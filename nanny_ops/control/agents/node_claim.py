@@ -9,17 +9,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from nanny_ops.control.agents import duplicate
-from nanny_ops.control.agents import query as agent_query
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import node_claim_store as store
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents import query as query_service
+from nanny_ops.control.agents.store import agent_store, node_claim_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.agents.store.node_claim_store import Claim
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import data_handover
 from nanny_ops.control.fleet.data_handover import QUIET, SECOND, Machine
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
@@ -32,13 +30,13 @@ IsConnected = Callable[[str], bool]
 
 def holders_in_cluster(tx: Tx, agent_id: str, cluster_pk: str, node: str) -> list[Agent]:
     """Return the other agents that have a better right to a node of a cluster."""
-    ids = [row.agent_id for row in inventory.reporters_on(tx, cluster_pk, node, except_agent="")]
+    ids = [row.agent_id for row in inventory_store.reporters_on(tx, cluster_pk, node, except_agent="")]
     return _with_better_right(tx, agent_id, ids)
 
 
 def holders_alone(tx: Tx, agent_id: str, team_id: str, own: Machine) -> list[Agent]:
     """Do the same outside a cluster, where a node is known by name and address unless its root CA differs."""
-    nodes = proxmox.standalone_nodes(tx, team_id, own.name, except_agent="")
+    nodes = proxmox_store.standalone_nodes(tx, team_id, own.name, except_agent="")
     same = [node for node in nodes if node.scope == agent_id or own.may_be(data_handover.machine(node))]
     return _with_better_right(tx, agent_id, [node.scope for node in same])
 
@@ -48,7 +46,7 @@ def admit(
 ) -> bool:
     """Return whether an agent's report of a node may be stored; its ``last_seen`` must be that of this report."""
     claim = None
-    for found in store.involving(tx, agent_id):
+    for found in node_claim_store.involving(tx, agent_id):
         if found.agent_id == agent_id and found.node != node:
             _drop(tx, found, now)
         elif (reviewed := _review(tx, found, now)) and found.agent_id == agent_id:
@@ -56,7 +54,7 @@ def admit(
     if claim is not None and claim.state in {"waiting", "contested"}:
         return False
     holder = next((other for other in holders() if claim is None or other.id != claim.holder_id), None)
-    agent = agents.find(tx, agent_id) if holder else None
+    agent = agent_store.find(tx, agent_id) if holder else None
     if holder is None or agent is None:
         return True
     claim = Claim(agent.id, agent.team_id, holder.id, node, micros(now), "waiting")
@@ -64,10 +62,10 @@ def admit(
     has_left = (holder.last_seen or 0) <= agent.created_at and not is_connected(holder.id)
     is_same_host = data_handover.is_same_host(holder, agent)
     if _is_silent(holder, now, QUIET if is_same_host else OFFLINE_AFTER) or (is_same_host and has_left):
-        store.put(tx, replace(claim, state="granted"))
+        node_claim_store.put(tx, replace(claim, state="granted"))
         return True
     if is_same_host:
-        store.put(tx, claim)
+        node_claim_store.put(tx, claim)
     else:
         _contest(tx, claim, now)
     return False
@@ -75,46 +73,46 @@ def admit(
 
 def is_held_back(tx: Tx, agent_id: str) -> bool:
     """Return whether an agent's reports of Proxmox VE are not stored at present."""
-    claims = store.involving(tx, agent_id)
+    claims = node_claim_store.involving(tx, agent_id)
     return any(claim.agent_id == agent_id and claim.state in {"waiting", "contested"} for claim in claims)
 
 
 def sweep(tx: Tx, now: datetime) -> None:
     """Contest the claims whose holders have reported, and grant those whose holders are silent."""
-    if store.undecided(tx):
-        proxmox.lock(tx)
-        for claim in store.undecided(tx):
+    if node_claim_store.undecided(tx):
+        proxmox_store.lock(tx)
+        for claim in node_claim_store.undecided(tx):
             _review(tx, claim, now)
 
 
 def release(tx: Tx, agent: Agent, now: datetime) -> None:
     """End the claims of a revoked agent and those on its node; the caller holds the lock of reports."""
-    for claim in store.involving(tx, agent.id):
+    for claim in node_claim_store.involving(tx, agent.id):
         if claim.agent_id == agent.id:
-            store.remove(tx, agent.id)
+            node_claim_store.remove(tx, agent.id)
         else:
             _drop(tx, claim, now)
 
 
 def confirm(tx: Tx, agent: Agent, now: datetime) -> None:
     """Accept that an agent is on another machine than the holder. Raises Conflict in a cluster."""
-    proxmox.lock(tx)
-    for claim in store.involving(tx, agent.id):
+    proxmox_store.lock(tx)
+    for claim in node_claim_store.involving(tx, agent.id):
         if claim.agent_id == agent.id and claim.state == "contested":
-            if proxmox.cluster_of(tx, claim.holder_id):
+            if proxmox_store.cluster_of(tx, claim.holder_id):
                 raise Conflict(
                     f"A node of a cluster has one agent. Keep the present one with 'nanny-ops agent revoke {agent.id}',"
                     f" or give the node to this one with 'nanny-ops agent revoke {claim.holder_id}'."
                 )
-            store.put(tx, replace(claim, state="confirmed"))
-            agent_query.ask(tx, [agent.id], "proxmox", now)
+            node_claim_store.put(tx, replace(claim, state="confirmed"))
+            query_service.ask(tx, [agent.id], "proxmox", now)
 
 
 def _with_better_right(tx: Tx, agent_id: str, ids: Sequence[str]) -> list[Agent]:
     """Return which of a node's agents come before this one, last seen first: all, or if it is one, the older ones."""
     if not set(ids) - {agent_id}:
         return []
-    found = agents.get_many(tx, ids)
+    found = agent_store.get_many(tx, ids)
     own = found.pop(agent_id, None)
     active = [other for other in found.values() if other.status != "revoked"]
     better = [other for other in active if own is None or (other.created_at, other.id) < (own.created_at, own.id)]
@@ -123,32 +121,32 @@ def _with_better_right(tx: Tx, agent_id: str, ids: Sequence[str]) -> list[Agent]
 
 def _review(tx: Tx, claim: Claim, now: datetime) -> Claim | None:
     """Return a claim as it stands now; None if it has ended."""
-    holder = agents.get(tx, claim.holder_id, [claim.team_id])
+    holder = agent_store.get(tx, claim.holder_id, [claim.team_id])
     if holder is None or (claim.state == "granted" and claim.since < micros(now - REVERSIBLE)):
         _drop(tx, claim, now)
         return None
     if claim.state in {"waiting", "granted"} and (holder.last_seen or 0) > claim.since:
         return _contest(tx, claim, now)
     if claim.state == "waiting" and _is_silent(holder, now, QUIET):
-        store.put(tx, claim := replace(claim, state="granted"))
-        agent_query.ask(tx, [claim.agent_id], "proxmox", now)
+        node_claim_store.put(tx, claim := replace(claim, state="granted"))
+        query_service.ask(tx, [claim.agent_id], "proxmox", now)
     return claim
 
 
 def _contest(tx: Tx, claim: Claim, now: datetime) -> Claim:
     data_handover.give_back(tx, claim.agent_id, claim.holder_id, claim.node)
-    store.put(tx, claim := replace(claim, state="contested"))
-    duplicate.flag(tx, claim.agent_id, duplicate.CLAIMED, now)
-    agent_query.ask(tx, [claim.holder_id], "proxmox", now)
+    node_claim_store.put(tx, claim := replace(claim, state="contested"))
+    duplicate_service.flag(tx, claim.agent_id, duplicate_service.CLAIMED, now)
+    query_service.ask(tx, [claim.holder_id], "proxmox", now)
     return claim
 
 
 def _drop(tx: Tx, claim: Claim, now: datetime) -> None:
-    store.remove(tx, claim.agent_id)
+    node_claim_store.remove(tx, claim.agent_id)
     if claim.state == "contested":
-        duplicate.clear(tx, claim.agent_id, now)
+        duplicate_service.clear(tx, claim.agent_id, now)
     if claim.state in {"waiting", "contested"}:
-        agent_query.ask(tx, [claim.agent_id], "proxmox", now)
+        query_service.ask(tx, [claim.agent_id], "proxmox", now)
 
 
 def _is_silent(holder: Agent, now: datetime, seconds: int) -> bool:

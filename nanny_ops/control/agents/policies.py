@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import query as agent_query
-from nanny_ops.control.agents.store import policy_store as store
+from nanny_ops.control.agents import query as query_service
+from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.scripts.store.script_store import Script
@@ -28,7 +28,7 @@ MAX_REPORT_AGE = timedelta(minutes=10)
 
 def get_policy(tx: Tx, agent: Agent) -> ReportedPolicy | None:
     """Return an agent's policy and the time of its report; None if it has reported none."""
-    reported = store.get_last(tx, agent.id, (agent.team_id,))
+    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
     if reported is None:
         return None
     return ReportedPolicy(**vars(_restored(reported)), reported_at=stamp(from_micros(reported.at)))
@@ -37,7 +37,7 @@ def get_policy(tx: Tx, agent: Agent) -> ReportedPolicy | None:
 def require_allowed(
     tx: Tx,
     agent: Agent,
-    operation: str,
+    order: str,
     vmid: int | None,
     now: datetime,
     *,
@@ -45,13 +45,13 @@ def require_allowed(
     scripts: Sequence[Script] = (),
 ) -> None:
     """Raise Conflict if the agent's recently reported policy forbids such an order at any time."""
-    reported = store.get_last(tx, agent.id, (agent.team_id,))
+    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
     if reported is None or from_micros(reported.at) < now - MAX_REPORT_AGE:
         return
     policy = _restored(reported)
     target = "host" if vmid is None else str(vmid)
     questions = [
-        (operation, policy.operations, f"operations of the kind {operation}"),
+        (order, policy.operations, f"operations of the kind {order}"),
         (mode, policy.modes, f"the mode {mode}"),
         (target, policy.targets, f"the target {target}"),
         *(
@@ -61,14 +61,14 @@ def require_allowed(
     ]
     for subject, allowed, question in questions:
         if subject is not None and allowed is not None and subject not in allowed:
-            agent_query.record_forbidden(agent, reported.at)
+            query_service.record_forbidden(agent, reported.at)
             where = policy.file or "there is no policy file, so only readings and dry runs are allowed"
             raise Conflict(
                 f"The local policy of {agent.hostname} does not allow {question} ({where}).", policy=policy.file
             )
 
 
-def _restored(report: store.ReportedPolicy) -> PolicyReport:
+def _restored(report: policy_store.ReportedPolicy) -> PolicyReport:
     """Decode a stored policy, ignoring fields that a later version has added."""
     known = {field.name for field in fields(PolicyReport)}
     values = {name: value for name, value in report.body.items() if name in known}
@@ -77,8 +77,8 @@ def _restored(report: store.ReportedPolicy) -> PolicyReport:
 
 def ingest(tx: Tx, agent: HostAgent, report: PolicyReport, now: datetime) -> None:
     """Store the policy that an agent reports now; it replaces earlier ones whatever their timestamps."""
-    at = max(micros(now), (store.get_last_time(tx, agent.id) or 0) + 1)
-    store.put(tx, row(agent.id, agent.team_id, report, from_micros(at)))
+    at = max(micros(now), (policy_store.get_last_time(tx, agent.id) or 0) + 1)
+    policy_store.put(tx, row(agent.id, agent.team_id, report, from_micros(at)))
 
 
 def row(agent_id: str, team_id: str, report: PolicyReport, at: datetime) -> dict[str, Any]:

@@ -10,14 +10,13 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet.store import fact_store as facts
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import availability_store as availability
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet.store import fact_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import availability_store
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.feature import QUESTIONS
 from nanny_ops.protocol.operation import Outcome
@@ -63,30 +62,30 @@ def record_forbidden(agent: Agent, reported_at: int) -> None:
 def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None:
     """Ask agents to report again; skip those that do not support queries."""
     for agent_id in sorted(agent_ids):
-        agent = agents.find(tx, agent_id)
+        agent = agent_store.find(tx, agent_id)
         if agent is not None and QUESTIONS in agent.features:
             row = {"team_id": agent.team_id, "topic": TOPIC, "subject": agent.id, "kind": "ask"}
-            events.log(tx, **row, payload={"about": about}, at=micros(now))
+            event_store.log(tx, **row, payload={"about": about}, at=micros(now))
 
 
 def request_rights_check(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:
     """Ask agents that reported a missing privilege to read Proxmox VE again."""
-    ask(tx, facts.agents_missing_rights(tx, agent_ids), "proxmox", now)
+    ask(tx, fact_store.agents_missing_rights(tx, agent_ids), "proxmox", now)
 
 
-def request_inventory(tx: Tx, ended: Operation, now: datetime) -> None:
+def request_inventory(tx: Tx, ended: StoredOrder, now: datetime) -> None:
     """Ask for an inventory after an order that has moved, started or stopped guests; else it would lag for minutes."""
     rolled_back = ended.outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
     power_cycled = ended.kind == "reboot" or rolled_back or ended.request.get("start_stopped")
     if ended.vmid and ended.started_at and power_cycled:
         ask(tx, [ended.agent_id], "proxmox", now)
     elif ended.kind == "drain" and ended.started_at and ended.request.get("action") != "check":
-        agent = agents.find(tx, ended.agent_id)
-        members = availability.hosts(tx, ended.team_id, agent.cluster_pk or agent.id) if agent else []
+        agent = agent_store.find(tx, ended.agent_id)
+        members = availability_store.hosts(tx, ended.team_id, agent.cluster_pk or agent.id) if agent else []
         ask(tx, [member.id for member, _, _ in members], "proxmox", now)
 
 
 def unanswered(tx: Tx, reported_at: Mapping[str, int]) -> set[str]:
     """Return the agents that have not reported their policy again since these instants."""
-    found = {agent_id: policies.get_last_time(tx, agent_id) for agent_id in reported_at}
+    found = {agent_id: policy_store.get_last_time(tx, agent_id) for agent_id in reported_at}
     return {agent_id for agent_id, at in found.items() if at == reported_at[agent_id]}

@@ -12,7 +12,7 @@ from nanny_ops.control.assistant.quantity import UNIT, quantities
 from nanny_ops.control.assistant.target_filter import Filter, labels_of
 from nanny_ops.control.assistant.tools.inventory import addresses_of
 from nanny_ops.control.assistant.tools.updates import FAMILIES, expand
-from nanny_ops.control.windows import store as windows
+from nanny_ops.control.windows import store as window_store
 
 #: Characters of a message that are read as its question, and places at which it is split.
 MAX_QUESTION, MAX_PIECES = 600, 16
@@ -261,7 +261,7 @@ class Reader:
     @cached_property
     def windows(self) -> dict[str, str]:
         """Return the names of the maintenance windows by their lower-case form."""
-        found, _ = windows.page(self._view.tx, self._view.person.teams, 1000, 0, "")
+        found, _ = window_store.page(self._view.tx, self._view.person.teams, 1000, 0, "")
         return {item.name.lower(): item.name for item in found}
 
 

@@ -13,18 +13,15 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.agent_service import is_silent
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
-from nanny_ops.control.assistant.store import assistant_store as store
+from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.fleet import series, usage, usage_summary
+from nanny_ops.control.fleet import patch_status, series, usage, usage_summary
 from nanny_ops.control.fleet.data_source import Sources, reading_of, sources_of
 from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.rollup import DAY
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.fleet.store import selection_store as selection
-from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.fleet.store import proxmox_store, selection_store, storage_store
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.usage_summary import DaySummary
 from nanny_ops.control.settings import Settings
@@ -97,7 +94,7 @@ class FleetView:
     @cached_property
     def agents(self) -> dict[str, Agent]:
         """Return the agents that are not revoked, by id."""
-        found, _ = agents.page(self.tx, self.person.teams, MAX_ROWS, 0)
+        found, _ = agent_store.page(self.tx, self.person.teams, MAX_ROWS, 0)
         return {agent.id: agent for agent in found if agent.status != "revoked"}
 
     @cached_property
@@ -116,31 +113,31 @@ class FleetView:
         return {(target.scope, target.name): target for target in self.targets if target.is_node}
 
     @cached_property
-    def clusters(self) -> list[tuple[proxmox.Cluster, bool]]:
+    def clusters(self) -> list[tuple[proxmox_store.Cluster, bool]]:
         """Return each cluster, and whether an agent reports it now."""
-        found, _ = proxmox.cluster_page(self.tx, self.person.teams, MAX_ROWS, 0)
+        found, _ = proxmox_store.cluster_page(self.tx, self.person.teams, MAX_ROWS, 0)
         mute = sources_of(self.tx, found, self.now, with_facts=False).mute
         return [(cluster, cluster.id not in mute) for cluster in found]
 
     @cached_property
     def storages(self) -> list[Target]:
         """Return each storage as each node sees it."""
-        found, _ = storage.page(self.tx, self.person.teams, MAX_ROWS, 0, storage.StorageFilter())
+        found, _ = storage_store.page(self.tx, self.person.teams, MAX_ROWS, 0, storage_store.StorageFilter())
         mute = sources_of(self.tx, found, self.now, with_facts=False).mute
         return [_storage(row, known=row.id not in mute) for row in found]
 
     @cached_property
-    def upkeep(self) -> dict[Target, upkeep.Assessment]:
+    def upkeep(self) -> dict[Target, patch_status.Assessment]:
         """Return the patch status of guests, and of hosts with an agent."""
         unknown = {target.id for target in self.targets if target.status == "unknown"}
-        found = upkeep.assess(self.tx, list(self.agents.values()), self._guest_rows, unknown, self.now)
+        found = patch_status.assess(self.tx, list(self.agents.values()), self._guest_rows, unknown, self.now)
         keys = {item: item.agent.id if item.kind == "host" and item.agent else item.id for item in self.targets}
         return {target: found[key] for target, key in keys.items() if key in found}
 
     @cached_property
     def package_names(self) -> set[str]:
         """Return the names of all reported packages."""
-        return store.package_names(self.tx, self.person.teams)
+        return assistant_store.package_names(self.tx, self.person.teams)
 
     def find(self, name: str) -> list[Target]:
         """Return the target with a name, or those matching a pattern. Raises NotFound, ValidationFailed."""
@@ -165,7 +162,7 @@ class FleetView:
     def metrics(self, agent_ids: Iterable[str]) -> dict[str, dict[str, Any]]:
         """Return the newest metrics of those agents that are not silent."""
         responsive = [key for key in agent_ids if not is_silent(self.agents[key], self.now)]
-        found = [row for chunk in chunks(responsive) for row in store.last_metrics(self.tx, chunk).items()]
+        found = [row for chunk in chunks(responsive) for row in assistant_store.last_metrics(self.tx, chunk).items()]
         return {key: json.loads(zlib.decompress(body)) for key, body in found}
 
     def history(self, targets: Sequence[Target], days: int) -> dict[Target, dict[int, DaySummary]]:
@@ -176,15 +173,17 @@ class FleetView:
         found: dict[Target, dict[int, DaySummary]] = {target: {} for target in targets}
         for scope, by_key in scopes.items():
             for keys in chunks(list(by_key)):
-                for key, day, packed, body in store.day_summaries(self.tx, scope, keys, micros(self.now) // DAY - days):
+                for key, day, packed, body in assistant_store.day_summaries(
+                    self.tx, scope, keys, micros(self.now) // DAY - days
+                ):
                     if day >= by_key[key].created_at // DAY:  # another guest may have had its VMID before
                         summary = packed or usage_summary.summarize(series.unpack(body))
                         found[by_key[key]][day] = usage_summary.unpack(summary)
         return found
 
     @cached_property
-    def _guest_rows(self) -> list[proxmox.Guest]:
-        return selection.all_guests(self.tx, self.person.teams)
+    def _guest_rows(self) -> list[proxmox_store.Guest]:
+        return selection_store.all_guests(self.tx, self.person.teams)
 
     @cached_property
     def _by_order(self) -> dict[tuple[str, str], Target]:
@@ -206,11 +205,11 @@ class FleetView:
         return targets, names
 
     def _load(self) -> list[Target]:
-        nodes, _ = proxmox.node_page(self.tx, self.person.teams, MAX_ROWS, 0, gone=False)
+        nodes, _ = proxmox_store.node_page(self.tx, self.person.teams, MAX_ROWS, 0, gone=False)
         sources = sources_of(self.tx, [*nodes, *self._guest_rows], self.now, with_facts=False)
         # Agents that report object by object are known only by their host's name.
         on_node = {(row.cluster_pk or row.id, row.hostname.partition(".")[0]): row for row in self.agents.values()}
-        reporting = selection.reporting(self.tx, self.person.teams)
+        reporting = selection_store.reporting(self.tx, self.person.teams)
         on_node |= {place: self.agents[key] for place, key in reporting.items() if key in self.agents}
         hosts = [_node(row, sources, on_node.get((row.scope, row.name))) for row in nodes]
         others = sorted(self.agents.keys() - {host.agent.id for host in hosts if host.agent})
@@ -236,7 +235,9 @@ def _refs(target: Target) -> tuple[str, str, str]:
     return target.name, f"{target.cluster or target.node}/{target.vmid or target.name}", target.id
 
 
-def _reported(row: proxmox.Node | proxmox.Guest, kind: str, key: str, status: str, sources: Sources) -> Target:
+def _reported(
+    row: proxmox_store.Node | proxmox_store.Guest, kind: str, key: str, status: str, sources: Sources
+) -> Target:
     known = row.unknown_since is None and row.id not in sources.mute
     status = status if known else "unknown"
     target = Target(row.id, kind, row.name, row.name, row.scope, row.team_id, status, key, row.created_at)
@@ -245,13 +246,13 @@ def _reported(row: proxmox.Node | proxmox.Guest, kind: str, key: str, status: st
     return target
 
 
-def _node(row: proxmox.Node, sources: Sources, agent: Agent | None) -> Target:
+def _node(row: proxmox_store.Node, sources: Sources, agent: Agent | None) -> Target:
     target = _reported(row, "host", usage.node_key(row.name), "online" if row.online else "offline", sources)
     target.is_node, target.agent, target.tags = True, agent, [tag.lower() for tag in agent.tags] if agent else []
     return target
 
 
-def _guest(row: proxmox.Guest, sources: Sources, agent: Agent | None) -> Target:
+def _guest(row: proxmox_store.Guest, sources: Sources, agent: Agent | None) -> Target:
     target = _reported(row, row.kind, usage.guest_key(row.kind, row.vmid), row.status, sources)
     target.node, target.vmid, target.agent, target.tags = row.node, row.vmid, agent, sorted(tags(row.tags))
     if row.template:
@@ -272,7 +273,7 @@ def _host(agent: Agent, metrics: Mapping[str, Any], now: datetime) -> Target:
     return target
 
 
-def _storage(row: storage.Storage, *, known: bool) -> Target:
+def _storage(row: storage_store.Storage, *, known: bool) -> Target:
     status, key = row.status if known else "unknown", usage.storage_key(row.node, row.name)
     target = Target(row.id, "storage", row.name, row.node, row.scope, row.team_id, status, key, row.created_at)
     target.ref = row.name if row.shared else f"{row.name} on {row.node}"

@@ -19,7 +19,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.intent import search
 from nanny_ops.control.assistant.run_state import PREVIOUS, Memory
 from nanny_ops.control.assistant.target_filter import MAX_ROWS
-from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall
 from nanny_ops.protocol.investigation import MAX_ISSUE
@@ -53,7 +53,7 @@ class FollowUp:
     def to_investigation(self, clause: Clause, message: str) -> list[ToolCall]:
         """Treat a statement as a hint for the thread's running investigation, and a vague question as one about it."""
         key, text = self.memory.investigation_id, clause.text
-        found = orders.get(self.view.tx, key, "investigation", self.view.person.teams) if key else None
+        found = order_store.get(self.view.tx, key, "investigation", self.view.person.teams) if key else None
         if found is None or (self.last.tool and "investigation" not in self.last.tool):
             return []
         arguments = {"investigation_id": key}

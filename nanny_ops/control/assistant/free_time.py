@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.fleet import selection
-from nanny_ops.control.schedules import conflict as schedule_conflict
-from nanny_ops.control.schedules.store import schedule_store as schedules
+from nanny_ops.control.schedules import conflict
+from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import occurrence
 
 
@@ -27,11 +27,11 @@ def first_conflict(view: FleetView, targets: Collection[Target], start: datetime
     for team_id in {target.team_id for target in targets}:
         spans = [
             (schedule, span)
-            for schedule in schedules.filter_by(view.tx, team_id=team_id)
+            for schedule in schedule_store.filter_by(view.tx, team_id=team_id)
             if (span := next(occurrence.load(view.tx, schedule.window_id).upcoming(start), None)) and span.start < end
         ]
         fleet = selection.all_candidates(view.tx, team_id) if spans else []
-        own = schedule_conflict.Targets([item for item in fleet if (item.target, item.node, item.name) in names])
+        own = conflict.Targets([item for item in fleet if (item.target, item.node, item.name) in names])
         for schedule, span in spans:
             if shared := next(own.of(schedule.request), None):
                 found.append(BusySlot(span.start, span.end, schedule.name, shared.name))

@@ -9,13 +9,14 @@ from typing import Any
 from msgspec import convert
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.assistant import reference, registry, reporting, triage
+from nanny_ops.control.assistant import reference as assistant_reference
+from nanny_ops.control.assistant import registry, reporting, triage
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.run_state import RunState
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus, corpus_builtin, generation, synthetic, telemetry
-from nanny_ops.control.documents.store import generation_store as store
-from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.documents.store import generation_store
+from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.orders.jobs import Job
 from nanny_ops.control.playbooks import draft
 from nanny_ops.protocol.generation import ContentRequest
@@ -71,7 +72,7 @@ async def perform(job: Job) -> dict[str, Any]:
     text, sources = await job.database.read(compose)
     if request.content_type == "playbook_draft":
         await asyncio.to_thread(draft.check_syntax, text)
-    with store.create_file(job.settings.data_dir, order) as file:
+    with generation_store.create_file(job.settings.data_dir, order) as file:
         file.write(text.encode())
         return {**await asyncio.to_thread(file.keep), "sources": sources, "content_type": request.content_type}
 
@@ -117,19 +118,21 @@ class _Document:
         arguments = {**arguments, "limit": ROWS[parameters.length]}
         if scope and "targets" in registry.find(tool).arguments.model_fields:
             arguments["targets"] = [target.ref for target in scope]
-        result = reference.compute(self.view, tool, **arguments)
+        result = assistant_reference.compute(self.view, tool, **arguments)
         self.sources += result.sources
         if parameters.style == "executive":
             result = replace(result, rows=[], total=0)
         advice = "\n".join(reporting.escape(f"- {item.action} {item.impact}") for item in result.recommendations)
         cited = ", ".join(f"`{source}`" for source in result.sources)
         return "\n\n".join(
-            filter(None, [f"## {heading}", reference.render(result), advice, cited and f"Source: {cited}"])
+            filter(None, [f"## {heading}", assistant_reference.render(result), advice, cited and f"Source: {cited}"])
         )
 
     def _investigations(self) -> list[str]:
         view = self.view
-        found = [investigation.get(view.tx, view.person, key) for key in _INVESTIGATION.findall(self.request.topic)]
+        found = [
+            investigation_kind.get(view.tx, view.person, key) for key in _INVESTIGATION.findall(self.request.topic)
+        ]
         return [
             self._quote(reporting.escape(corpus_builtin.incident(view.tx, order)), f"/api/investigations/{order.id}")
             for order in found

@@ -23,7 +23,7 @@ from nanny_ops.control.investigations.transcripts import add_tokens
 from nanny_ops.control.llm.answer import read_object
 from nanny_ops.control.llm.placeholder import PLACEHOLDER, Placeholders, map_texts
 from nanny_ops.control.llm.provider import Prompt
-from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import ModelFailed, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, Evidence, Recommendation, ToolCall
 from nanny_ops.protocol.investigation import ChatMessage
@@ -148,7 +148,7 @@ class ModelAdvice:
 
     async def _count(self, tokens: int) -> None:
         def write(tx: Tx) -> None:
-            if order := orders.find(tx, self.context.run_id):
+            if order := order_store.find(tx, self.context.run_id):
                 add_tokens(tx, order, tokens, "", self.context.clock())
 
         self.tokens += tokens

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
-from nanny_ops.control.assistant.store import supply_store as store
+from nanny_ops.control.assistant.store import supply_store
 from nanny_ops.control.assistant.store.supply_store import Option
 from nanny_ops.control.assistant.supply import gibibytes, parse_specifications
 from nanny_ops.control.orders.capacity import DISK, VOLUME
@@ -46,7 +46,7 @@ class PriceList:
 
     def __init__(self, view: FleetView, currency: str = "") -> None:
         """Read the catalog."""
-        self.options = store.of_teams(view.tx, view.person.teams)
+        self.options = supply_store.of_teams(view.tx, view.person.teams)
         compute = [option for option in self.options if option.type in {"node", *SHAPES.values()}]
         self.currency = currency or next((str(option.pricing["currency"]) for option in compute), "")
         self._by_type: dict[tuple[str, str], dict[str, Option]] = defaultdict(dict)

@@ -11,11 +11,11 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.assistant import registry, reporting
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.tool import insufficient
-from nanny_ops.control.chat import chat_run as runs
+from nanny_ops.control.chat import chat_run
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus_builtin
-from nanny_ops.control.documents import reference as references
-from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.documents import reference as document_reference
+from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
@@ -38,7 +38,7 @@ def resolve(
 
     Other ``@words`` in the text, such as ``@daily`` of a crontab, stay text.
     """
-    view, known = FleetView(tx, person, settings, now), references.every(tx, person)
+    view, known = FleetView(tx, person, settings, now), document_reference.every(tx, person)
     listed = {reference.name for reference in known}
     mentioned = [name for name in _MENTION.findall(text) if name.lower() in listed or _family(name)]
     wanted = dict.fromkeys(plain(name.strip().removeprefix("@")[:200]) for name in (*names, *mentioned))
@@ -100,16 +100,16 @@ def _find(person: Person, name: str, known: Sequence[Reference]) -> Reference:
 
 def _content(view: FleetView, reference: Reference) -> str:
     if reference.read_only:
-        return render(compute(view, references.COMPUTED[reference.name][0]))
+        return render(compute(view, document_reference.COMPUTED[reference.name][0]))
     return "\n".join(filter(None, [reference.title, reference.description, reference.url]))
 
 
 def _member(view: FleetView, family: str, key: str) -> str:
     if family == "inv":
-        order = investigation.get(view.tx, view.person, f"inv-{key.removeprefix('inv-')}")
+        order = investigation_kind.get(view.tx, view.person, f"inv-{key.removeprefix('inv-')}")
         return corpus_builtin.incident(view.tx, order)
     if family == "report":
-        if not (report := runs.get(view.tx, view.person, key).answer.get("content")):
+        if not (report := chat_run.get(view.tx, view.person, key).answer.get("content")):
             raise NotFound("The run has no report; wait until it has completed.")
         return str(report)
     targets = [target.ref for target in view.find(key) if bool(target.vmid) == (family == "guest")]

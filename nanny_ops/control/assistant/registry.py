@@ -12,9 +12,7 @@ from nanny_ops.control.assistant.tools import (
     activity,
     availability,
     backups,
-    capacity,
     cost,
-    inventory,
     investigation,
     knowledge,
     load,
@@ -22,10 +20,20 @@ from nanny_ops.control.assistant.tools import (
     nodes,
     patching,
     placement,
-    reboot,
-    review,
     tuning,
     updates,
+)
+from nanny_ops.control.assistant.tools import (
+    capacity as capacity_tools,
+)
+from nanny_ops.control.assistant.tools import (
+    inventory as inventory_tools,
+)
+from nanny_ops.control.assistant.tools import (
+    reboot as reboot_tools,
+)
+from nanny_ops.control.assistant.tools import (
+    review as review_tools,
 )
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus_builtin
@@ -34,14 +42,14 @@ from nanny_ops.control.support.computation import compute
 from nanny_ops.protocol.assistant import ToolInfo, ToolResult
 
 _MODULES = (
-    review,
-    inventory,
+    review_tools,
+    inventory_tools,
     updates,
     backups,
     availability,
     nodes,
     load,
-    capacity,
+    capacity_tools,
     cost,
     placement,
     activity,
@@ -49,7 +57,7 @@ _MODULES = (
     knowledge,
     tuning,
     patching,
-    reboot,
+    reboot_tools,
     investigation,
 )
 TOOLS: dict[str, Tool] = {tool.name: tool for module in _MODULES for tool in module.TOOLS}

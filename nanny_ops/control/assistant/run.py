@@ -8,14 +8,13 @@ from msgspec import convert, to_builtins
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.assistant import supervisor
+from nanny_ops.control.assistant import supervisor as assistant_supervisor
 from nanny_ops.control.assistant.run_state import STEPS, Context, Memory, RunState
-from nanny_ops.control.chat import chat_run as service
-from nanny_ops.control.chat.store import run_store as store
-from nanny_ops.control.chat.store import thread_store as threads
+from nanny_ops.control.chat import chat_run
+from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.db.audit_actor import CALLER
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.jobs import Job
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.run import STEP_FINISHED, STEP_STARTED
@@ -46,7 +45,7 @@ async def perform(job: Job) -> dict[str, Any]:
         models=job.models,
     )
     while step := state.next_step:
-        state = await supervisor.advance(replace(context, person=person), state, partial(recorder.emit, step))
+        state = await assistant_supervisor.advance(replace(context, person=person), state, partial(recorder.emit, step))
         person = await job.write(partial(recorder.finish_step, step=step, state=state), durable=False)
     return {"steps": len(STEPS), "skipped": sum(map(state.skips, STEPS)), "tokens": state.tokens}
 
@@ -62,15 +61,15 @@ class Recorder:
         """Start the first unfinished step; return the state and the run's owner. Raises Forbidden."""
         order = self.job.order
         if order.lease_token > 1:
-            earlier = events.of_order(tx, order.id, 0, service.MAX_EVENTS)
+            earlier = event_store.of_order(tx, order.id, 0, chat_run.MAX_EVENTS)
             self._logged = {_identity(event.type, event.data) for event in earlier}
-        state = convert(store.get_state(tx, order.id), RunState)
-        if state.results.triage is None and (thread := threads.find(tx, store.get(tx, order.id).thread_id)):
+        state = convert(run_store.get_state(tx, order.id), RunState)
+        if state.results.triage is None and (thread := thread_store.find(tx, run_store.get(tx, order.id).thread_id)):
             memory = convert(thread.memory, Memory)
             about = memory.investigation_id or str(thread.metadata.get("investigation_id", ""))[:64]
             state = replace(state, memory=replace(memory, investigation_id=about))
         self._start_step(tx, state)
-        return state, service.get_owner(tx, order)
+        return state, chat_run.get_owner(tx, order)
 
     async def emit(self, step: str, type_: str, data: dict[str, Any]) -> None:
         """Log an event of a step."""
@@ -80,19 +79,19 @@ class Recorder:
         """Store a step's result and start the next; return the run's owner with current rights. Raises Forbidden."""
         status = getattr(getattr(state.results, step), "status", "completed")
         self._log(tx, STEP_FINISHED, _step(step, status, NUMBERS[step]))
-        store.change(tx, self.job.order.id, step=NUMBERS[step], state=to_builtins(state), answer=_answer(state))
+        run_store.change(tx, self.job.order.id, step=NUMBERS[step], state=to_builtins(state), answer=_answer(state))
         self._start_step(tx, state)
-        return service.get_owner(tx, self.job.order)
+        return chat_run.get_owner(tx, self.job.order)
 
     def _start_step(self, tx: Tx, state: RunState) -> None:
         if step := state.next_step:
             status = "skipped" if state.skips(step) else "processing"
             self._log(tx, STEP_STARTED, _step(step, status, NUMBERS[step] - 1))
-            store.change(tx, self.job.order.id, sub_agent=STEPS[step])
+            run_store.change(tx, self.job.order.id, sub_agent=STEPS[step])
 
     def _log(self, tx: Tx, type_: str, data: dict[str, Any]) -> None:
         if _identity(type_, data) not in self._logged:
-            events.emit(tx, self.job.order, type_, to_builtins(data), micros(self.job.clock()))
+            event_store.emit(tx, self.job.order, type_, to_builtins(data), micros(self.job.clock()))
 
 
 def _identity(type_: str, data: dict[str, Any]) -> tuple[Any, ...]:
@@ -116,7 +115,7 @@ def _answer(state: RunState) -> dict[str, Any]:
     return {
         "content": state.results.report.markdown,
         "tools_used": state.tools_used,
-        "result": supervisor.completed_result(state),
+        "result": assistant_supervisor.completed_result(state),
         "actions": to_builtins(state.pending_actions),
         "memory": to_builtins(state.memory),
     }

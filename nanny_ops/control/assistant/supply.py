@@ -8,7 +8,7 @@ from typing import Any
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.assistant.store import supply_store as store
+from nanny_ops.control.assistant.store import supply_store
 from nanny_ops.control.assistant.store.supply_store import Option
 from nanny_ops.control.db.database import Tx
 from nanny_ops.errors import Conflict, NotFound, RecordExists, ValidationFailed
@@ -27,18 +27,18 @@ def add(tx: Tx, person: Person, request: SupplyRequest, now: datetime) -> Option
     """Add an option to the person's team. Raises Forbidden, ValidationFailed, RecordExists, Conflict."""
     team_id = person.team_for("operator", "patch")
     _check(request)
-    names = store.lock_names(tx, team_id)
+    names = supply_store.lock_names(tx, team_id)
     _require_free(names, request.name, None)
     if len(names) >= MAX_OPTIONS:
         raise Conflict(f"A catalog may have {MAX_OPTIONS} options; delete one first.")
-    option = store.add(tx, team_id=team_id, **vars(request))
+    option = supply_store.add(tx, team_id=team_id, **vars(request))
     audit.note(tx, "supply.create", str(option.id), now, team_id, name=option.name)
     return option
 
 
 def visible(tx: Tx, person: Person, option_id: int) -> Option:
     """Return an option of the person's teams. Raises NotFound."""
-    option = store.get(tx, option_id, person.teams)
+    option = supply_store.get(tx, option_id, person.teams)
     if option is None:
         raise NotFound("The supply catalog has no option with this id.")
     return option
@@ -49,8 +49,8 @@ def change(tx: Tx, person: Person, option_id: int, request: SupplyRequest, now: 
     option = visible(tx, person, option_id)
     person.require(option.team_id, "operator", "patch")
     _check(request)
-    _require_free(store.lock_names(tx, option.team_id), request.name, option.id)
-    store.change(tx, option.id, **vars(request))
+    _require_free(supply_store.lock_names(tx, option.team_id), request.name, option.id)
+    supply_store.change(tx, option.id, **vars(request))
     audit.note(tx, "supply.change", str(option.id), now, option.team_id, name=request.name)
     return option._replace(**vars(request))
 
@@ -59,7 +59,7 @@ def remove(tx: Tx, person: Person, option_id: int, now: datetime) -> Option:
     """Delete an option. Raises NotFound, Forbidden."""
     option = visible(tx, person, option_id)
     person.require(option.team_id, "operator", "patch")
-    store.drop(tx, option.id)
+    supply_store.drop(tx, option.id)
     audit.note(tx, "supply.delete", str(option.id), now, option.team_id, name=option.name)
     return option
 

@@ -13,7 +13,7 @@ from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.run_state import PREVIOUS, STEPS, Context, Emit, RunState
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.assistant import Action, ActionOutcome, Evidence, ToolCall, ToolResult
 from nanny_ops.protocol.operation import ENDED, Status
@@ -109,7 +109,7 @@ class ToolCalls:
     async def _await_diagnosis(self, key: str) -> None:
         started = time.monotonic()
         while (
-            order := await self.context.database.read(lambda tx: orders.find(tx, key))
+            order := await self.context.database.read(lambda tx: order_store.find(tx, key))
         ) and order.status not in ENDED:
             if time.monotonic() - started >= (END_WAIT if order.status == Status.RUNNING else START_WAIT):
                 return

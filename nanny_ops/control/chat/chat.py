@@ -4,10 +4,9 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.chat import threads
-from nanny_ops.control.chat.store import run_store as runs
-from nanny_ops.control.chat.store import thread_store as store
+from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.chat import ChatSession, SessionMessage
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 
@@ -28,7 +27,7 @@ def session(tx: Tx, person: Person, chat_id: str) -> ChatSession:
             timestamp=stamp(from_micros(message.created_at)),
             tools_used=message.metadata.get("tools_used", []) if message.role == "assistant" else None,
         )
-        for message in store.list_messages(tx, thread.id, thread.message_count, 0)
+        for message in thread_store.list_messages(tx, thread.id, thread.message_count, 0)
     ]
     return ChatSession(session_id=chat_id, messages=messages, metadata=thread.metadata)
 
@@ -40,9 +39,9 @@ def start_of_stream(tx: Tx, person: Person, chat_id: str, last_seen: int | None,
     """
     if chat_id == ALL_CHATS:
         person.teams_for("admin")
-    end = events.last_order_seq(tx)
+    end = event_store.last_order_seq(tx)
     if last_seen is not None and last_seen <= end:
-        return last_seen, last_seen > 0 and not runs.has_event(tx, last_seen)
+        return last_seen, last_seen > 0 and not run_store.has_event(tx, last_seen)
     # An id beyond the end is from before a restore of the database.
-    started = runs.current_turn(tx, person.id, chat_id, micros(now - RECENT))
+    started = run_store.current_turn(tx, person.id, chat_id, micros(now - RECENT))
     return end if started is None else started - 1, last_seen is not None

@@ -9,19 +9,17 @@ from msgspec import convert, to_builtins
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
-from nanny_ops.control.accounts.store import token_store as tokens
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import token_store, user_store
 from nanny_ops.control.chat import run_action, threads
 from nanny_ops.control.chat.message_input import KEY
-from nanny_ops.control.chat.store import run_store as store
-from nanny_ops.control.chat.store import thread_store
+from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.chat.store.run_store import Run
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders import jobs as job
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders import jobs
 from nanny_ops.control.orders.jobs import JobKind
-from nanny_ops.control.orders.store import job_store as jobs
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import job_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound, RunFailed
 from nanny_ops.protocol import run as wire
 from nanny_ops.protocol.assistant import ActionOutcome, RunResults
@@ -48,25 +46,25 @@ class RunKind(JobKind):
         """Allow every user who may ask; :meth:`stop` checks the owner."""
         person.require(team_id, "viewer", "read")
 
-    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
+    def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Cancel the caller's own run. Raises Forbidden."""
-        if tx.caller.id != operation.created_by:
+        if tx.caller.id != order.created_by:
             raise Forbidden("This run belongs to another person.")
-        return super().stop(tx, operation, now)
+        return super().stop(tx, order, now)
 
     def to_reason(self, error: NannyError) -> str:
         """Leave out the message, which may quote the question."""
         return f"{error.operator_code}; its thread has the details."
 
-    def on_start(self, tx: Tx, order: Operation, now: datetime) -> None:
+    def on_start(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Log the first event."""
-        events.emit(tx, order, wire.STARTED, {}, micros(now))
+        event_store.emit(tx, order, wire.STARTED, {}, micros(now))
 
-    def on_finish(self, tx: Tx, order: Operation, error: NannyError | None, now: datetime) -> None:
+    def on_finish(self, tx: Tx, order: StoredOrder, error: NannyError | None, now: datetime) -> None:
         """Add the reply to the thread, and log it with the terminal event."""
-        run = store.get(tx, order.id)
+        run = run_store.get(tx, order.id)
         result = _answer(tx, run, now) if order.status == Status.COMPLETED else _abort(tx, run, error, now)
-        events.emit_all(tx, order, [*_unanswered_calls(tx, run), *result], micros(now))
+        event_store.emit_all(tx, order, [*_unanswered_calls(tx, run), *result], micros(now))
 
 
 KIND = RunKind()
@@ -77,7 +75,7 @@ def get(tx: Tx, person: Person, run_id: str) -> Run:
     person.allow("read")
     run = None
     if KEY.fullmatch(run_id):  # a UUID in a path arrives in lower case
-        run = store.by_key(tx, person.id, run_id) or store.by_key(tx, person.id, run_id, any_case=True)
+        run = run_store.by_key(tx, person.id, run_id) or run_store.by_key(tx, person.id, run_id, any_case=True)
     if run is None or not threads.may_read(tx, person, run.teams):
         raise NotFound(f"You have no run '{plain(run_id[:64])}'.")
     return run
@@ -85,16 +83,16 @@ def get(tx: Tx, person: Person, run_id: str) -> Run:
 
 def live(tx: Tx, person: Person) -> list[Run]:
     """Return the person's runs in progress."""
-    return [run for run in store.running(tx, person.id) if threads.may_read(tx, person, run.teams)]
+    return [run for run in run_store.running(tx, person.id) if threads.may_read(tx, person, run.teams)]
 
 
-def cancel(tx: Tx, person: Person, run_id: str, now: datetime) -> Operation | None:
+def cancel(tx: Tx, person: Person, run_id: str, now: datetime) -> StoredOrder | None:
     """Cancel a run, or deny what it has proposed; return its order if this ended it. Raises NotFound, Conflict."""
-    order = jobs.lock(tx, get(tx, person, run_id).id)
+    order = job_store.lock(tx, get(tx, person, run_id).id)
     run = get(tx, person, run_id)
     status = run_action.phase(run, now)
     if order is not None and status in {"started", "processing"}:
-        return job.cancel(tx, order, now)
+        return jobs.cancel(tx, order, now)
     if status == "requires_action":
         run_action.deny_all(tx, run, now)
     elif status != "cancelled":
@@ -102,9 +100,9 @@ def cancel(tx: Tx, person: Person, run_id: str, now: datetime) -> Operation | No
     return None
 
 
-def get_owner(tx: Tx, order: Operation) -> Person:
+def get_owner(tx: Tx, order: StoredOrder) -> Person:
     """Return a run's owner with their current rights, limited to those of their request. Raises Forbidden."""
-    rights, user = order.request["rights"], users.get(tx, order.created_by)
+    rights, user = order.request["rights"], user_store.get(tx, order.created_by)
     if user is None or user.disabled:
         raise Forbidden("The account that asked is disabled.")
     person = as_person(tx, user)
@@ -112,7 +110,7 @@ def get_owner(tx: Tx, order: Operation) -> Person:
     if not roles:
         raise Forbidden("The account that asked has left the team.")
     if rights["token_id"]:
-        token = tokens.get(tx, rights["token_id"], tokens.Visible(["operator"], [], user.id, list(roles), []))
+        token = token_store.get(tx, rights["token_id"], token_store.Visible(["operator"], [], user.id, list(roles), []))
         if token is None or token.revoked_at is not None:
             raise Forbidden("The token that asked was revoked.")
     if rights["scopes"] is not None:
@@ -136,7 +134,7 @@ def to_progress(run: Run, now: datetime) -> wire.RunProgress:
 
 def to_detail(tx: Tx, run: Run, now: datetime) -> wire.RunDetail:
     """Return a run with the results of its steps."""
-    stored = store.get_state(tx, run.id)
+    stored = run_store.get_state(tx, run.id)
     context = {"query": stored["question"], "references": stored["references"], "tokens": stored.get("tokens", 0)}
     state = wire.AgentState(
         status=run_action.phase(run, now),
@@ -191,7 +189,7 @@ def _abort(tx: Tx, run: Run, error: NannyError | None, now: datetime) -> Events:
     if error is not None:
         details = to_builtins(dict(error.details), enc_hook=str)
         cause = {"error": {"code": error.operator_code, "message": plain(error.message), "details": details}}
-    store.change(tx, run.id, answer=cause)
+    run_store.change(tx, run.id, answer=cause)
     content = f"The question could not be answered. {error.message}" if error else "Cancelled."
     message = threads.append(tx, run.thread_id, run.key, "assistant", content, {"type": "agent_response", **cause}, now)
     data = {**cause, "message_id": message.id, "content": message.content, "sub_agent_name": run.sub_agent}
@@ -201,7 +199,7 @@ def _abort(tx: Tx, run: Run, error: NannyError | None, now: datetime) -> Events:
 def _unanswered_calls(tx: Tx, run: Run) -> Events:
     """Return a result for each call of a tool that has none, so that no reader waits for it."""
     calls = {}
-    for event in events.of_order(tx, run.id, 0, MAX_EVENTS):
+    for event in event_store.of_order(tx, run.id, 0, MAX_EVENTS):
         if event.type == wire.TOOL_CALL:
             calls[event.data["tool_call_id"]] = event.data
         elif event.type == wire.TOOL_RESULT:

@@ -16,11 +16,10 @@ from msgspec import convert
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.chat import threads
 from nanny_ops.control.chat.message_input import check_text
-from nanny_ops.control.chat.store import run_store as store
-from nanny_ops.control.chat.store import thread_store
+from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.chat.store.run_store import Run
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.assistant import Action, ActionOutcome
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -66,7 +65,7 @@ def decide(
     """Approve or deny actions. Raises Conflict, ValidationFailed, and what ``execute`` raises, which checks roles."""
     check_text("reason", decision.reason, 1000)
     thread_store.lock(tx)
-    run = store.get(tx, run.id)
+    run = run_store.get(tx, run.id)
     outcomes = {}
     for key, action in _choose(run, decision, now).items():
         outcomes[key] = execute(action) if decision.decision == "approve" else _deny(action)
@@ -75,12 +74,12 @@ def decide(
         audit.note(tx, f"run.{decision.decision}", run.id, now, action.team_id or run.team_id, **detail, orders=created)
     stored = {key: asdict(outcome) for key, outcome in outcomes.items()}
     run = replace(run, outcomes=run.outcomes | stored)
-    store.change(tx, run.id, outcomes=run.outcomes)
+    run_store.change(tx, run.id, outcomes=run.outcomes)
     content = "\n\n".join(outcome.message for outcome in outcomes.values())
     data = {"status": phase(run, now), "outcomes": list(stored.values())}
     metadata = {"type": "decision", "reason": decision.reason, "outcomes": data["outcomes"]}
     message = threads.append(tx, run.thread_id, run.key, "assistant", content, metadata, now)
-    events.emit(tx, run, DECIDED, {**data, "message_id": message.id, "content": message.content}, micros(now))
+    event_store.emit(tx, run, DECIDED, {**data, "message_id": message.id, "content": message.content}, micros(now))
     return DecisionAnswer(
         run_id=run.key, status=phase(run, now), outcomes=list(outcomes.values()), pending_actions=pending(run, now)
     )

@@ -8,10 +8,10 @@ from typing import Any
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.chat.message_input import KEY, UNSTORABLE, check_metadata, check_text
-from nanny_ops.control.chat.store import thread_store as store
+from nanny_ops.control.chat.store import thread_store
 from nanny_ops.control.chat.store.thread_store import Message, Thread
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import thread as wire
@@ -34,26 +34,26 @@ def create(tx: Tx, person: Person, request: ThreadRequest, now: datetime, chat_i
         raise Forbidden("You are in no team; ask an admin to add you to one.")
     thread = _build(person.id, DEFAULT if DEFAULT in person.teams else min(person.teams), micros(now))
     thread = replace(thread, chat_id=chat_id, teams=" ".join(sorted(person.teams)), **_changes(thread, request, now))
-    store.add(tx, thread)
+    thread_store.add(tx, thread)
     return thread
 
 
-def create_for_investigation(tx: Tx, investigation: Operation) -> None:
+def create_for_investigation(tx: Tx, investigation: StoredOrder) -> None:
     """Give the person who has ordered an investigation a thread about it."""
     thread = _build(investigation.created_by, investigation.team_id, investigation.created_at)
     title = _title_from(f"Investigation: {investigation.request['issue']}")
-    store.add(tx, replace(thread, title=title, metadata={"investigation_id": investigation.id}))
+    thread_store.add(tx, replace(thread, title=title, metadata={"investigation_id": investigation.id}))
 
 
 def may_read(tx: Tx, person: Person, teams: str) -> bool:
     """Return whether a person has access to all teams of a thread."""
-    return store.required_teams(tx, teams).issubset(person.teams)
+    return thread_store.required_teams(tx, teams).issubset(person.teams)
 
 
 def get(tx: Tx, person: Person, thread_id: str) -> Thread:
     """Return a thread of the person. Raises NotFound, Forbidden."""
     person.allow("read")
-    thread = store.find(tx, thread_id) if KEY.fullmatch(thread_id) else None
+    thread = thread_store.find(tx, thread_id) if KEY.fullmatch(thread_id) else None
     if thread is None:
         raise NotFound(f"There is no thread '{plain(thread_id[:64])}'.")
     if thread.owner_id != person.id:
@@ -65,20 +65,22 @@ def get(tx: Tx, person: Person, thread_id: str) -> Thread:
 
 def of_chat(tx: Tx, person: Person, chat_id: str) -> Thread | None:
     """Return the current thread of a chat."""
-    return next((item for item in store.of_chat(tx, person.id, chat_id) if may_read(tx, person, item.teams)), None)
+    return next(
+        (item for item in thread_store.of_chat(tx, person.id, chat_id) if may_read(tx, person, item.teams)), None
+    )
 
 
 def newest(tx: Tx, person: Person) -> Thread | None:
     """Return the active thread that the person has created last."""
-    return next(iter(store.page(tx, person.id, person.teams, 1, 0)[0]), None)
+    return next(iter(thread_store.page(tx, person.id, person.teams, 1, 0)[0]), None)
 
 
 def update(tx: Tx, person: Person, thread_id: str, request: ThreadRequest, now: datetime) -> Thread:
     """Rename, annotate, archive or restore a thread. Raises NotFound, Forbidden, ValidationFailed."""
-    store.lock(tx)
+    thread_store.lock(tx)
     thread = get(tx, person, thread_id)
     changes = {**_changes(thread, request, now), "updated_at": max(micros(now), thread.updated_at)}
-    store.change(tx, thread.id, **changes)
+    thread_store.change(tx, thread.id, **changes)
     return replace(thread, **changes)
 
 
@@ -91,7 +93,7 @@ def append(
     tx: Tx, thread_id: str, run_key: str, role: MessageRole, content: str, metadata: dict[str, Any], now: datetime
 ) -> Message:
     """Add a message, later than all before it even if the clock was set back. Needs :func:`store.lock`."""
-    thread = store.find(tx, thread_id)
+    thread = thread_store.find(tx, thread_id)
     if thread is None:
         raise NotFound("The thread was deleted.")
     message = Message(
@@ -105,22 +107,22 @@ def append(
         metadata=metadata,
         created_at=max(micros(now), thread.updated_at + 1),
     )
-    store.add_message(tx, message)
+    thread_store.add_message(tx, message)
     title = thread.title or _title_from(content)
-    store.change(tx, thread.id, message_count=message.position + 1, updated_at=message.created_at, title=title)
+    thread_store.change(tx, thread.id, message_count=message.position + 1, updated_at=message.created_at, title=title)
     return message
 
 
 def history(tx: Tx, person: Person, thread_id: str, limit: int) -> list[wire.Message]:
     """Return the newest messages of a thread, oldest first. Raises NotFound, Forbidden."""
     offset = max(0, get(tx, person, thread_id).message_count - limit)
-    return [to_message(message) for message in store.list_messages(tx, thread_id, limit, offset)]
+    return [to_message(message) for message in thread_store.list_messages(tx, thread_id, limit, offset)]
 
 
 def delete_old(tx: Tx, settings: Settings, now: datetime) -> None:
     """Delete threads that are unused for as long as orders are kept, and those of removed accounts."""
     days = settings.operation_retention_days
-    store.delete_old(tx, micros(now - timedelta(days=days)) if days else 0)
+    thread_store.delete_old(tx, micros(now - timedelta(days=days)) if days else 0)
 
 
 def to_response(thread: Thread) -> wire.Thread:

@@ -11,14 +11,11 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.request_key import RequestKey
 from nanny_ops.control.chat import threads
 from nanny_ops.control.chat.message_input import check_key, check_metadata, check_text
-from nanny_ops.control.chat.store import run_store as runs
-from nanny_ops.control.chat.store import thread_store as store
+from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.chat.store.run_store import Run
 from nanny_ops.control.chat.store.thread_store import Thread
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import jobs as job
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import jobs, lifecycle, order_service
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, RecordExists, ValidationFailed
 from nanny_ops.protocol.assistant import Triage
@@ -73,7 +70,7 @@ def place(
 ) -> Run:
     """Store a checked question with its resolved references. Raises NotFound, Forbidden, Conflict, RecordExists."""
     person.allow("read")
-    store.lock(tx)
+    thread_store.lock(tx)
     key = request_key.read(person, question.idempotency_key, replace(question, default_thread_id=""))
     if (earlier := _find_repeated(tx, person, question, key, now)) is not None:
         threads.get(tx, person, earlier.thread_id)
@@ -81,15 +78,13 @@ def place(
     thread = _open_thread(tx, person, question, settings, now)
     scopes = None if person.scopes is None else sorted(person.scopes)
     rights = {"teams": sorted(person.teams), "scopes": scopes, "token_id": person.token_id, "chosen": person.chosen}
-    order = job.build("run", thread.team_id, person.id, {"rights": rights}, now, _target(thread))
+    order = jobs.build("run", thread.team_id, person.id, {"rights": rights}, now, _target(thread))
     run_id = question.run_id or order.id
     given = {"references": list(references), "user_request": question.context}
     metadata = question.metadata | {name: value for name, value in given.items() if value}
     message = threads.append(tx, thread.id, run_id, "user", question.text, metadata, now)
-    operations.create(
-        tx, replace(order, created_at=message.created_at, request_key=key.name, request_digest=key.digest)
-    )
-    runs.add(
+    lifecycle.create(tx, replace(order, created_at=message.created_at, request_key=key.name, request_digest=key.digest))
+    run_store.add(
         tx,
         operation_id=order.id,
         team_id=thread.team_id,
@@ -102,16 +97,16 @@ def place(
     if question.restarts_chat:
         threads.archive(tx, person, thread.id, now)
         threads.create(tx, person, ThreadRequest(), now, question.chat_id)
-    return runs.get(tx, order.id)
+    return run_store.get(tx, order.id)
 
 
 def _find_repeated(tx: Tx, person: Person, question: Question, key: RequestKey, now: datetime) -> Run | None:
-    if question.run_id and (named := runs.by_key(tx, person.id, question.run_id)):
+    if question.run_id and (named := run_store.by_key(tx, person.id, question.run_id)):
         if named.request_digest != key.digest:
             raise RecordExists(f"Your run '{named.key}' has another question; choose another id.", field="id")
         return named
-    earlier = order.find_repeated(tx, "run", key, now)
-    return runs.get(tx, earlier.id) if earlier else None
+    earlier = order_service.find_repeated(tx, "run", key, now)
+    return run_store.get(tx, earlier.id) if earlier else None
 
 
 def _open_thread(tx: Tx, person: Person, question: Question, settings: Settings, now: datetime) -> Thread:
@@ -124,11 +119,11 @@ def _open_thread(tx: Tx, person: Person, question: Question, settings: Settings,
     if thread.archived_at is not None:
         raise Conflict("This thread is archived; start a new one, or set its metadata.status to 'active'.")
     limit = settings.max_thread_messages
-    if thread.message_count + runs.count_open(tx, _target(thread)) >= limit and not question.restarts_chat:
+    if thread.message_count + run_store.count_open(tx, _target(thread)) >= limit and not question.restarts_chat:
         remedy = f"send {NEW}" if question.chat_id else "start a new one"
         raise Conflict(f"This thread has reached its limit of {limit} messages; {remedy}.", limit=limit)
     if (teams := " ".join(sorted(person.teams))) != thread.teams:
-        store.change(tx, thread.id, teams=teams)
+        thread_store.change(tx, thread.id, teams=teams)
     return thread
 
 

@@ -9,7 +9,7 @@ from fastapi import Response
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console.page import AsVisit, make_router
-from nanny_ops.control.events.store import live_store as store
+from nanny_ops.control.events.store import live_store
 from nanny_ops.control.http.state import AsPerson, Peer, State, is_still_authorized
 from nanny_ops.control.http.streams import Stream, StreamResponse
 from nanny_ops.errors import RateLimited, Unavailable
@@ -24,9 +24,9 @@ PAUSE, MAX_PAUSE = 0.2, 0.8
 LINGER = 30
 
 
-async def read_changes(control: State, position: tuple[int, ...] = ()) -> store.Changes:
+async def read_changes(control: State, position: tuple[int, ...] = ()) -> live_store.Changes:
     """Return the present position, and what has changed since an earlier one."""
-    return await control.database.read(lambda tx: store.after(tx, position, micros(control.clock())))
+    return await control.database.read(lambda tx: live_store.after(tx, position, micros(control.clock())))
 
 
 class Watcher:
@@ -64,7 +64,7 @@ class Watcher:
             for stream in self._listeners:
                 stream.close()
 
-    def _announce(self, changes: store.Changes) -> None:
+    def _announce(self, changes: live_store.Changes) -> None:
         self._position, at = changes.position, self._milliseconds()
         self._changed.update(dict.fromkeys(changes.teams, at))
         for stream, person in list(self._listeners.items()):

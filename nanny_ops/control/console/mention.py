@@ -5,12 +5,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.activity import order_history
 from nanny_ops.control.activity.order_history import NamedOrder
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store import order_store
 
 _ID = re.compile(r"([a-z]+-[0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|([0-9a-f]{12})[0-9a-f]{20,52}")
 _STAMP = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")
@@ -42,8 +42,10 @@ class Mentions:
 def read(tx: Tx, person: Person, values: Iterable[object]) -> Mentions:
     """Look up those values that are IDs of the person's orders and agents, or of users."""
     ids = {value for value in values if isinstance(value, str) and _ID.fullmatch(value)}
-    found = [row for row in operations.get_many(tx, ids).values() if row.kind in order_history.KINDS]
+    found = [row for row in order_store.get_many(tx, ids).values() if row.kind in order_history.KINDS]
     orders = order_history.with_names(tx, [row for row in found if row.team_id in person.teams])
-    names = {key: agent.hostname for key, agent in agents.get_many(tx, ids).items() if agent.team_id in person.teams}
-    names |= {key: user.email for key in ids if key.startswith("user-") and (user := users.get(tx, key))}
+    names = {
+        key: agent.hostname for key, agent in agent_store.get_many(tx, ids).items() if agent.team_id in person.teams
+    }
+    names |= {key: user.email for key in ids if key.startswith("user-") and (user := user_store.get(tx, key))}
     return Mentions({row.order.id: row for row in orders}, {**person.team_names, **names})

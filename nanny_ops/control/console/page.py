@@ -14,7 +14,7 @@ from fastapi.routing import APIRoute
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console import view
+from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.asset import HEADERS
 from nanny_ops.control.console.form import FormState, parse
 from nanny_ops.control.http import browser
@@ -42,12 +42,12 @@ class Visit:
 
     def render(self, template: str, /, **values: Any) -> HTMLResponse:
         """Return a page; its template also gets ``person`` and ``visit``."""
-        return view.render(self.request, self.person, template, {"visit": self, **values})
+        return console_view.render(self.request, self.person, template, {"visit": self, **values})
 
     def redirect(self, url: str, notice: str = "") -> Response:
         """Go to a page, which shows the notice once."""
         if notice:
-            view.set_notice(self.request, notice)
+            console_view.set_notice(self.request, notice)
         return RedirectResponse(url, HTTPStatus.SEE_OTHER)
 
     def back(self, notice: str = "") -> Response:
@@ -113,7 +113,7 @@ async def _prepare(request: Request) -> None:
 async def _refuse(request: Request, error: NannyError) -> Response:
     person = getattr(request.state, "visitor", None)
     if isinstance(error, Unauthorized) and not isinstance(error, LoginFailed):
-        target = view.address_of(request) if request.method == "GET" else request.state.origin
+        target = console_view.address_of(request) if request.method == "GET" else request.state.origin
         query = f"?{urlencode({'next': target})}" if target not in {"", browser.HOME_PAGE} else ""
         return RedirectResponse(browser.SIGN_IN_PAGE + query, HTTPStatus.SEE_OTHER)
     # A forged form must not come back filled in, one click from being sent.
@@ -123,7 +123,7 @@ async def _refuse(request: Request, error: NannyError) -> Response:
     status = getattr(error, "operator_status", error.status)
     heading = HEADINGS.get(status) or HTTPStatus(status).phrase.capitalize()
     values = {"heading": heading, "message": error.message, "status": status, "form_page": request.state.origin}
-    page = view.render(request, person, "error.html", values)
+    page = console_view.render(request, person, "error.html", values)
     return HTMLResponse(page.body, status, error.headers)
 
 

@@ -11,7 +11,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus_text
 from nanny_ops.control.documents.corpus_text import Parsed
-from nanny_ops.control.documents.store import corpus_store as store
+from nanny_ops.control.documents.store import corpus_store
 from nanny_ops.control.documents.store.corpus_store import CorpusRow, DocumentRow
 from nanny_ops.control.support.validators import check_storable
 from nanny_ops.errors import Conflict, DataInvalid, DataUnreadable, NotFound, RecordExists, TooLarge, ValidationFailed
@@ -34,10 +34,10 @@ def create(tx: Tx, person: Person, request: CorpusRequest, now: datetime) -> Cor
     """Create an empty corpus. Raises Forbidden, ValidationFailed, RecordExists, Conflict."""
     team_id = person.team_for("operator", "patch")
     lock(tx, team_id)
-    if len(store.of_teams(tx, [team_id])) >= MAX_CORPORA:
+    if len(corpus_store.of_teams(tx, [team_id])) >= MAX_CORPORA:
         raise Conflict(f"A team can have {MAX_CORPORA} corpora; delete one first.")
     row = _apply(tx, CorpusRow(f"corpus-{uuid.uuid4()}", team_id, "", "", "", {}, micros(now)), request)
-    store.add(tx, row)
+    corpus_store.add(tx, row)
     audit.note(tx, "corpus.create", row.id, now, team_id, name=row.name)
     return row
 
@@ -45,7 +45,7 @@ def create(tx: Tx, person: Person, request: CorpusRequest, now: datetime) -> Cor
 def change(tx: Tx, person: Person, key: str, request: CorpusRequest, now: datetime) -> CorpusRow:
     """Change a corpus; omitted fields stay. Raises as :func:`create`, and NotFound."""
     row = _apply(tx, _not_built_in(writable(tx, person, key)), request)
-    store.change(tx, row.id, name=row.name, slug=row.slug, description=row.description, details=row.details)
+    corpus_store.change(tx, row.id, name=row.name, slug=row.slug, description=row.description, details=row.details)
     audit.note(tx, "corpus.change", row.id, now, row.team_id, name=row.name)
     return row
 
@@ -53,7 +53,7 @@ def change(tx: Tx, person: Person, key: str, request: CorpusRequest, now: dateti
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> Corpus:
     """Delete a corpus with its documents. Raises NotFound, Forbidden, Conflict."""
     removed = to_response(tx, _not_built_in(writable(tx, person, key)))
-    store.remove(tx, removed.id)
+    corpus_store.remove(tx, removed.id)
     audit.note(tx, "corpus.remove", removed.id, now, removed.team_id, name=removed.name)
     return removed
 
@@ -100,9 +100,9 @@ def read_upload(content: bytes) -> Parsed:
 def add_document(tx: Tx, person: Person, key: str, parsed: Parsed, now: datetime) -> tuple[DocumentRow, bool]:
     """Add a document unless the corpus has the same text; return it, and whether it is new. Raises Conflict."""
     corpus = writable(tx, person, key)
-    if earlier := store.document(tx, corpus.id, sha256=parsed.sha256):
+    if earlier := corpus_store.document(tx, corpus.id, sha256=parsed.sha256):
         return earlier, False
-    used = store.count_chunks(tx, [row.id for row in store.of_teams(tx, [corpus.team_id])])
+    used = corpus_store.count_chunks(tx, [row.id for row in corpus_store.of_teams(tx, [corpus.team_id])])
     if used + len(parsed.chunks) > MAX_CHUNKS:
         raise Conflict(f"A team's corpora can have {MAX_CHUNKS} passages; delete documents first.")
     row = index(tx, corpus.id, parsed, UPLOAD, micros(now))
@@ -116,14 +116,14 @@ def index(tx: Tx, corpus_id: str, parsed: Parsed, source: str, at: int, order_id
     row = DocumentRow(
         key, corpus_id, parsed.title, source, parsed.sha256, len(parsed.chunks), at, order_id, parsed.content
     )
-    store.remove_documents(tx, corpus_id, id=key)
-    store.add_document(tx, row, parsed.chunks)
+    corpus_store.remove_documents(tx, corpus_id, id=key)
+    corpus_store.add_document(tx, row, parsed.chunks)
     return row
 
 
 def document(tx: Tx, person: Person, key: str, document_id: str) -> DocumentRow:
     """Return a document with its text. Raises NotFound."""
-    found = store.document(tx, visible(tx, person, key).id, id=document_id)
+    found = corpus_store.document(tx, visible(tx, person, key).id, id=document_id)
     if found is None:
         raise NotFound(f"The corpus has no document {document_id[:64]!r}.")
     return found
@@ -135,19 +135,19 @@ def remove_document(tx: Tx, person: Person, key: str, document_id: str, now: dat
     row = document(tx, person, corpus.id, document_id)
     if row.source != UPLOAD:
         raise Conflict("Only uploaded documents can be deleted; the control plane maintains this one.")
-    store.remove_documents(tx, corpus.id, id=row.id)
+    corpus_store.remove_documents(tx, corpus.id, id=row.id)
     audit.note(tx, "document.remove", row.id, now, corpus.team_id, corpus=corpus.id)
     return row
 
 
 def search(tx: Tx, teams: Collection[str], question: str, *, name: str = "", limit: int = 10) -> list[Hit]:
     """Return the best passages of the corpora with this id or name, or of all; any text is a valid question."""
-    corpora = _named(tx, teams, name) if name else store.of_teams(tx, teams)
+    corpora = _named(tx, teams, name) if name else corpus_store.of_teams(tx, teams)
     words = corpus_text.search_words(question)
     if not corpora or not words:
         return []
     # Each team has its own copy of the shipped documents.
-    found = store.search(tx, [row.id for row in corpora], words, limit * len({row.team_id for row in corpora}))
+    found = corpus_store.search(tx, [row.id for row in corpora], words, limit * len({row.team_id for row in corpora}))
     distinct = {(hit["title"], hit["heading"], hit["text"]): hit for hit in found}
     return [Hit(**hit, snippet=corpus_text.snippet(hit["text"], words)) for hit in list(distinct.values())[:limit]]
 
@@ -168,7 +168,7 @@ def to_response(tx: Tx, row: CorpusRow) -> Corpus:
         metadata=row.details,
         table_name=table_name(row),
         built_in=row.slug in BUILT_IN,
-        documents=store.count_documents(tx, row.id),
+        documents=corpus_store.count_documents(tx, row.id),
     )
 
 
@@ -187,7 +187,7 @@ def to_document(row: DocumentRow, *, content: bool = False) -> Document:
 
 
 def _named(tx: Tx, teams: Collection[str], key: str) -> list[CorpusRow]:
-    rows, slug = store.of_teams(tx, teams), corpus_text.slug(key)
+    rows, slug = corpus_store.of_teams(tx, teams), corpus_text.slug(key)
     return [row for row in rows if row.id == key] or [row for row in rows if row.slug == slug]
 
 

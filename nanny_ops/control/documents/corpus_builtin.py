@@ -8,15 +8,15 @@ from collections.abc import Collection, Iterable
 from datetime import datetime
 from functools import cache, partial
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.documents import corpus
 from nanny_ops.control.documents.corpus_text import Parsed, parse
-from nanny_ops.control.documents.store import corpus_store as store
+from nanny_ops.control.documents.store import corpus_store
 from nanny_ops.control.documents.store.corpus_store import CorpusRow
-from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations.trigger import SCHEDULE
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import META, shipped_directory
 from nanny_ops.diagnosis.probes import PROBES
 from nanny_ops.diagnosis.rule import Rule, load_rules
@@ -52,17 +52,17 @@ def runbook(rule: Rule) -> str:
     return re.sub(r"\{(\w+)\}", lambda found: found[1].upper(), "\n\n".join(filter(None, parts))) + "\n"
 
 
-def incident(tx: Tx, operation: Operation) -> str:
+def incident(tx: Tx, order: StoredOrder) -> str:
     """Return an investigation as Markdown."""
-    agent, diagnosis = agents.find(tx, operation.agent_id), investigation.diagnosis_of(operation)
-    place = f"{operation.target} on {agent.hostname if agent else operation.agent_id}"
-    when = stamp_micros(operation.finished_at or operation.updated_at)
+    agent, diagnosis = agent_store.find(tx, order.agent_id), investigation_kind.diagnosis_of(order)
+    place = f"{order.target} on {agent.hostname if agent else order.agent_id}"
+    when = stamp_micros(order.finished_at or order.updated_at)
     parts = [
-        f"# {_line(operation.request['issue'])}",
-        f"Investigation {operation.id} of {_line(place)}: {operation.outcome or operation.status} at {when}.",
+        f"# {_line(order.request['issue'])}",
+        f"Investigation {order.id} of {_line(place)}: {order.outcome or order.status} at {when}.",
     ]
     if diagnosis is None:
-        parts.append(_line((operation.result or {}).get("resolution") or operation.reason))
+        parts.append(_line((order.result or {}).get("resolution") or order.reason))
     else:
         parts += [
             f"Root cause ({diagnosis.confidence.lower()} confidence): {_line(diagnosis.root_cause)}",
@@ -98,27 +98,30 @@ def _digest(name: str) -> str:
 
 
 def _is_stale(tx: Tx, team_id: str) -> bool:
-    rows = {row.slug: row for row in store.of_teams(tx, [team_id])}
+    rows = {row.slug: row for row in corpus_store.of_teams(tx, [team_id])}
     if any(name not in rows or rows[name].digest != _digest(name) for name in corpus.BUILT_IN):
         return True
     incidents = rows["incidents"]
-    return bool(store.unindexed_investigations(tx, incidents, SCHEDULE, 1) or store.moved_investigations(tx, incidents))
+    return bool(
+        corpus_store.unindexed_investigations(tx, incidents, SCHEDULE, 1)
+        or corpus_store.moved_investigations(tx, incidents)
+    )
 
 
 def _update(tx: Tx, team_id: str, now: datetime) -> None:
     corpus.lock(tx, team_id)
-    rows = {row.slug: row for row in store.of_teams(tx, [team_id])}
+    rows = {row.slug: row for row in corpus_store.of_teams(tx, [team_id])}
     for name, description in corpus.BUILT_IN.items():
         if name not in rows:
             rows[name] = CorpusRow(f"corpus-{uuid.uuid4()}", team_id, name, name, description, {}, micros(now), 0)
-            store.add(tx, rows[name])
+            corpus_store.add(tx, rows[name])
         if (row := rows[name]).digest != _digest(name):
-            store.remove_documents(tx, row.id, source="shipped")
+            corpus_store.remove_documents(tx, row.id, source="shipped")
             for parsed in _shipped()[name]:
                 corpus.index(tx, row.id, parsed, "shipped", micros(now))
-            store.change(tx, row.id, digest=_digest(name), version=row.version + 1)
+            corpus_store.change(tx, row.id, digest=_digest(name), version=row.version + 1)
     incidents = rows["incidents"]
-    for document_id in store.moved_investigations(tx, incidents):
-        store.remove_documents(tx, incidents.id, id=document_id)
-    for order in store.unindexed_investigations(tx, incidents, SCHEDULE, BATCH_SIZE):
+    for document_id in corpus_store.moved_investigations(tx, incidents):
+        corpus_store.remove_documents(tx, incidents.id, id=document_id)
+    for order in corpus_store.unindexed_investigations(tx, incidents, SCHEDULE, BATCH_SIZE):
         corpus.index(tx, incidents.id, parse(incident(tx, order)), "investigation", order.updated_at, order.id)

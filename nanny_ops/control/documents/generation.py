@@ -16,13 +16,12 @@ import msgspec
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.documents.store import generation_store as store
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders import jobs
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.documents.store import generation_store
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders import jobs, lifecycle
 from nanny_ops.control.orders.jobs import Job, JobKind
-from nanny_ops.control.orders.store import order_store as orders
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import require_ansible
 from nanny_ops.control.support.validators import check_storable
 from nanny_ops.errors import Conflict, FileForbidden, FileMissing, Forbidden, NannyError, NotFound, ValidationFailed
@@ -46,16 +45,16 @@ class GenerationKind(JobKind):
     placed_by = "POST /api/generation/content or /api/generation/logs"
     hidden = frozenset({"request", "issues"})
 
-    def on_finish(self, tx: Tx, order: Operation, error: NannyError | None, now: datetime) -> None:
+    def on_finish(self, tx: Tx, order: StoredOrder, error: NannyError | None, now: datetime) -> None:
         """Emit the last progress event."""
         del error
-        events.emit(tx, order, PROGRESS, _progress(order), micros(now))
+        event_store.emit(tx, order, PROGRESS, _progress(order), micros(now))
 
 
 KIND = GenerationKind()
 
 
-def start_content(tx: Tx, person: Person, request: ContentRequest, now: datetime) -> Operation:
+def start_content(tx: Tx, person: Person, request: ContentRequest, now: datetime) -> StoredOrder:
     """Order a document. Raises Forbidden, ValidationFailed, Conflict, NotConfigured."""
     team_id, is_playbook = admit(tx, person, 0), request.content_type == "playbook_draft"
     check_storable(asdict(request))
@@ -68,10 +67,10 @@ def start_content(tx: Tx, person: Person, request: ContentRequest, now: datetime
         "records": 0,
         "file": f"{request.content_type}.{'yml' if is_playbook else 'md'}",
     }
-    return operations.create(tx, jobs.build(KIND.name, team_id, person.id, spec, now))
+    return lifecycle.create(tx, jobs.build(KIND.name, team_id, person.id, spec, now))
 
 
-def start_logs(tx: Tx, person: Person, request: LogRequest, now: datetime) -> Operation:
+def start_logs(tx: Tx, person: Person, request: LogRequest, now: datetime) -> StoredOrder:
     """Order a sample log. Raises Forbidden, ValidationFailed, Conflict."""
     team_id = admit(tx, person, request.num_logs)
     found = re.fullmatch("([0-9]+)([smhd])", request.time_range)
@@ -79,7 +78,7 @@ def start_logs(tx: Tx, person: Person, request: LogRequest, now: datetime) -> Op
         raise ValidationFailed(f"time_range: give 1s to {MAX_DAYS}d, such as 15m or 24h.", field="time_range")
     spec = {"request": asdict(request), "records": request.num_logs, "file": "logs.jsonl"}
     order = jobs.build(KIND.name, team_id, person.id, spec | sampling(seconds, request.seed, now), now)
-    return operations.create(tx, replace(order, id=order.id.replace(KIND.id_prefix, "log", 1)))
+    return lifecycle.create(tx, replace(order, id=order.id.replace(KIND.id_prefix, "log", 1)))
 
 
 def sampling(seconds: float, seed: int | None, now: datetime) -> dict[str, int]:
@@ -98,7 +97,7 @@ def admit(tx: Tx, person: Person, records: int) -> str:
     """Return the team for a new job, whose other new jobs wait until the commit. Raises Forbidden, Conflict."""
     team_id = person.team_for("operator", "patch")
     tx.lock(f"generation {team_id}")
-    waiting, kept = store.usage(tx, team_id)
+    waiting, kept = generation_store.usage(tx, team_id)
     if waiting >= MAX_OPEN:
         raise Conflict(f"The team has {MAX_OPEN} unfinished generation jobs; wait for one, or cancel it.")
     if kept + records > MAX_RECORDS:
@@ -108,10 +107,10 @@ def admit(tx: Tx, person: Person, records: int) -> str:
     return team_id
 
 
-def get_own(tx: Tx, person: Person, job_id: str, kind: str = "", refusal: type[NannyError] = Forbidden) -> Operation:
+def get_own(tx: Tx, person: Person, job_id: str, kind: str = "", refusal: type[NannyError] = Forbidden) -> StoredOrder:
     """Return a job of the person. Raises NotFound, and ``refusal`` for somebody else's."""
-    order = orders.find(tx, job_id)
-    if order is None or order.kind not in ([kind] if kind else store.KINDS):
+    order = order_store.find(tx, job_id)
+    if order is None or order.kind not in ([kind] if kind else generation_store.KINDS):
         raise NotFound(f"There is no job {job_id[:64]!r}.")
     if order.created_by != person.id or order.team_id not in person.teams:
         raise refusal("This job belongs to somebody else.")
@@ -121,7 +120,7 @@ def get_own(tx: Tx, person: Person, job_id: str, kind: str = "", refusal: type[N
 def file_of(tx: Tx, person: Person, job_id: str, data_dir: Path) -> Path:
     """Return the file of a person's job. Raises NotFound, FileForbidden, FileMissing."""
     order = get_own(tx, person, job_id, refusal=FileForbidden)
-    path = data_dir / store.relative_path(order)
+    path = data_dir / generation_store.relative_path(order)
     if order.status != Status.COMPLETED:
         raise FileMissing(f"The job has no file: its status is {order.status}.")
     if order.outputs_dropped_at or not path.is_file():
@@ -129,20 +128,20 @@ def file_of(tx: Tx, person: Person, job_id: str, data_dir: Path) -> Path:
     return path
 
 
-def discard(tx: Tx, person: Person, job_id: str, now: datetime) -> Operation:
+def discard(tx: Tx, person: Person, job_id: str, now: datetime) -> StoredOrder:
     """Cancel a job if it is open, and mark its file as deleted. Raises NotFound, Forbidden."""
     person.allow("patch")
     order = get_own(tx, person, job_id)
     if order.status in OPEN:
         order = jobs.cancel(tx, order, now)
     audit.note(tx, f"{order.kind}.remove", order.id, now, order.team_id)
-    return operations.change(tx, order, outputs_dropped_at=micros(now))
+    return lifecycle.change(tx, order, outputs_dropped_at=micros(now))
 
 
 async def write_records(job: Job, records: Iterator[object]) -> dict[str, Any]:
     """Write a job's records as JSON lines, and return the file's metadata. Raises RunFailed, Fenced."""
     total, reported, encoder = job.order.request["records"], generated(job.order), msgspec.json.Encoder()
-    with store.create_file(job.settings.data_dir, job.order) as file:
+    with generation_store.create_file(job.settings.data_dir, job.order) as file:
         for done in range(0, total, PIECE):
             if done >= reported + total / STEPS:  # after a restart only beyond the last checkpoint
                 result, reported = {"records": done}, done
@@ -151,32 +150,34 @@ async def write_records(job: Job, records: Iterator[object]) -> dict[str, Any]:
         return {**await asyncio.to_thread(file.keep), "records": total, "sources": []}
 
 
-def generated(order: Operation) -> int:
+def generated(order: StoredOrder) -> int:
     """Return the number of records so far."""
     return int((order.result or {}).get("records", 0))
 
 
-def percentage(order: Operation) -> float:
+def percentage(order: StoredOrder) -> float:
     """Return a job's progress; only a completed one has 100."""
     if order.status == Status.COMPLETED:
         return 100.0
     return math.floor(1000 * generated(order) / max(1, int(order.request["records"]))) / 10
 
 
-def channel(order: Operation) -> str:
+def channel(order: StoredOrder) -> str:
     """Return the channel that a job's WebSocket frames name."""
     return f"user_{order.created_by}_{'synthetic_data' if order.kind == 'synthetic' else 'generation'}"
 
 
-def result_of(order: Operation) -> GenerationResult | None:
+def result_of(order: StoredOrder) -> GenerationResult | None:
     """Return a job's file, None if it has none."""
     if order.status != Status.COMPLETED or order.outputs_dropped_at:
         return None
     url = f"/api/generation/jobs/{order.id}/download"
-    return GenerationResult(output_path=store.relative_path(order), download_url=url, metadata=order.result or {})
+    return GenerationResult(
+        output_path=generation_store.relative_path(order), download_url=url, metadata=order.result or {}
+    )
 
 
-def to_response(order: Operation) -> GenerationJob:
+def to_response(order: StoredOrder) -> GenerationJob:
     """Return a job as the API shows it."""
     return GenerationJob(
         job_id=order.id,
@@ -189,6 +190,6 @@ def to_response(order: Operation) -> GenerationJob:
     )
 
 
-def _progress(order: Operation) -> dict[str, Any]:
+def _progress(order: StoredOrder) -> dict[str, Any]:
     names = {"job_id": order.id, "user_id": order.created_by, "channel": channel(order), "status": order.status}
     return {**names, "progress_percentage": percentage(order), "records_generated": generated(order)}

@@ -8,7 +8,7 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus_text
-from nanny_ops.control.documents.store import reference_store as store
+from nanny_ops.control.documents.store import reference_store
 from nanny_ops.control.support.validators import check_storable
 from nanny_ops.errors import Conflict, Forbidden, NotFound, RecordExists, ValidationFailed
 from nanny_ops.protocol.reference import Reference, ReferenceChange, ReferenceRequest
@@ -39,7 +39,7 @@ _URL = re.compile(r"(?:https?://[^\s/?#]\S*)?", re.IGNORECASE)
 
 def every(tx: Tx, person: Person) -> list[Reference]:
     """Return the built-in references and those of the person's teams."""
-    return BUILT_IN + store.of_teams(tx, person.teams)
+    return BUILT_IN + reference_store.of_teams(tx, person.teams)
 
 
 def visible(tx: Tx, person: Person, key: int) -> Reference:
@@ -55,13 +55,13 @@ def create(tx: Tx, person: Person, request: ReferenceRequest, now: datetime) -> 
     team_id, name = person.team_for("operator", "patch"), corpus_text.slug(request.title)
     _check(request)
     tx.lock(f"references {team_id}")
-    names = [other.name for other in store.of_teams(tx, [team_id])]
+    names = [other.name for other in reference_store.of_teams(tx, [team_id])]
     if name in names or name in COMPUTED:
         raise RecordExists(f"The reference @{name} exists; choose another title.", field="title")
     if len(names) >= MAX_REFERENCES:
         raise Conflict(f"A team can have {MAX_REFERENCES} references; delete one first.")
     audit.note(tx, "reference.create", name, now, team_id)
-    return store.add(tx, team_id=team_id, name=name, **vars(request))
+    return reference_store.add(tx, team_id=team_id, name=name, **vars(request))
 
 
 def change(tx: Tx, person: Person, key: int, request: ReferenceChange, now: datetime) -> Reference:
@@ -70,7 +70,7 @@ def change(tx: Tx, person: Person, key: int, request: ReferenceChange, now: date
     changed = replace(_writable(tx, person, key), **values)
     _check(changed)
     if values:
-        store.change(tx, key, **values)
+        reference_store.change(tx, key, **values)
         audit.note(tx, "reference.change", changed.name, now, changed.team_id)
     return changed
 
@@ -78,7 +78,7 @@ def change(tx: Tx, person: Person, key: int, request: ReferenceChange, now: date
 def remove(tx: Tx, person: Person, key: int, now: datetime) -> Reference:
     """Delete a reference. Raises NotFound, Forbidden."""
     reference = _writable(tx, person, key)
-    store.remove(tx, key)
+    reference_store.remove(tx, key)
     audit.note(tx, "reference.remove", reference.name, now, reference.team_id)
     return reference
 

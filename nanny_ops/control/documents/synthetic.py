@@ -10,12 +10,10 @@ from msgspec import convert
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus, generation, telemetry
-from nanny_ops.control.documents.store import corpus_store as corpora
-from nanny_ops.control.documents.store import generation_store as store
+from nanny_ops.control.documents.store import corpus_store, generation_store
 from nanny_ops.control.documents.telemetry import HOUR, Sampling
-from nanny_ops.control.orders import jobs
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.orders import jobs, lifecycle
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.support.validators import check_storable
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
@@ -52,11 +50,11 @@ def start(tx: Tx, person: Person, request: SyntheticRequest, now: datetime) -> S
     total = request.scale_parameters.num_traces
     team_id = generation.admit(tx, person, total)
     _check(request)
-    earlier = store.count_data_sets(tx, team_id, micros(now) - micros(now) % (24 * HOUR))
+    earlier = generation_store.count_data_sets(tx, team_id, micros(now) - micros(now) % (24 * HOUR))
     name = f"synthetic_workload_data_{now:%Y%m%d}" + (f"_{earlier + 1}" if earlier else "")
     spec = {"request": asdict(request), "records": total, "file": f"{name}.jsonl", **_period(request, now)}
     spec["issues"] = _issues(tx, person, request.corpus_id)
-    order = operations.create(tx, jobs.build(KIND.name, team_id, person.id, spec, now))
+    order = lifecycle.create(tx, jobs.build(KIND.name, team_id, person.id, spec, now))
     estimate, channel = max(1, total // NOMINAL_RATE), generation.channel(order)
     return SyntheticStarted(
         job_id=order.id, estimated_duration_seconds=estimate, websocket_channel=channel, table_name=name
@@ -69,7 +67,7 @@ async def perform(job: jobs.Job) -> dict[str, Any]:
     return await generation.write_records(job, found)
 
 
-def cancel(tx: Tx, person: Person, job_id: str, now: datetime) -> Operation:
+def cancel(tx: Tx, person: Person, job_id: str, now: datetime) -> StoredOrder:
     """Cancel a job of the person. Raises NotFound, Forbidden, Conflict."""
     person.allow("patch")
     return jobs.cancel(tx, generation.get_own(tx, person, job_id, KIND.name), now)
@@ -89,12 +87,12 @@ def preview(tx: Tx, person: Person, workload: str, size: int, corpus_id: str | N
     return SyntheticPreview(samples=samples, estimated_characteristics=figures)
 
 
-def sampling_of(order: Operation) -> Sampling:
+def sampling_of(order: StoredOrder) -> Sampling:
     """Return the seed and the period of a job that generates records."""
     return Sampling(order.request["seed"], order.request["start"], order.request["end"])
 
 
-def to_status(order: Operation) -> SyntheticStatus:
+def to_status(order: StoredOrder) -> SyntheticStatus:
     """Return a job as the API shows it."""
     result, done = generation.result_of(order), generation.generated(order)
     return SyntheticStatus(
@@ -112,7 +110,7 @@ def to_status(order: Operation) -> SyntheticStatus:
     )
 
 
-def _request(order: Operation) -> SyntheticRequest:
+def _request(order: StoredOrder) -> SyntheticRequest:
     return convert(order.request["request"], SyntheticRequest)
 
 
@@ -140,7 +138,7 @@ def _period(request: SyntheticRequest, now: datetime) -> dict[str, int]:
 
 def _issues(tx: Tx, person: Person, corpus_id: str | None) -> list[str]:
     try:
-        found = corpora.page(tx, corpus.visible(tx, person, corpus_id).id, ISSUES, 0)[0] if corpus_id else []
+        found = corpus_store.page(tx, corpus.visible(tx, person, corpus_id).id, ISSUES, 0)[0] if corpus_id else []
     except NotFound as error:
         raise ValidationFailed(f"corpus_id: {error.message} GET /api/corpus lists them.", field="corpus_id") from None
     return [document.title for document in found]

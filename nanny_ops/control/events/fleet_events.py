@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.clock import stamp_micros
 
 TOPIC = "fleet"
@@ -147,7 +147,7 @@ def emit(tx: Tx, place: Place, changes: Iterable[Change], at: int) -> None:
             "node": change.node,
             "detail": dict(change.detail),
         }
-        events.log(
+        event_store.log(
             tx,
             team_id=place.team_id,
             topic=TOPIC,

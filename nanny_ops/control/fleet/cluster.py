@@ -13,11 +13,10 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import data_handover
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Cluster
 from nanny_ops.protocol.proxmox import ClusterReport
@@ -33,27 +32,27 @@ def identify(tx: Tx, agent: HostAgent, report: ClusterReport, members: Collectio
 
     A new id of the cluster is stored, and a second row that was created for this id is merged into the first.
     """
-    known = store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
-    former = store.cluster_of(tx, agent.id)
+    known = proxmox_store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
+    former = proxmox_store.cluster_of(tx, agent.id)
     if former is None or (known is not None and known.id == former):
         return known
-    own = store.cluster(tx, former, (agent.team_id,))
+    own = proxmox_store.cluster(tx, former, (agent.team_id,))
     if own is None or not _is_same(tx, own, report, members) or (known and known.created_at < own.created_at):
         return known
     ids = [*own.other_ids, report.cluster_id]
     if known is not None:
         ids += [known.cluster_id, *known.other_ids]
         data_handover.merge_scope(tx, known.id, own.id, own.id)
-        store.replace_cluster(tx, known.id, own.id)
+        proxmox_store.replace_cluster(tx, known.id, own.id)
     own = replace(own, other_ids=sorted({*ids} - {own.cluster_id}))
-    store.put(tx, own, known=True)
+    proxmox_store.put(tx, own, known=True)
     return own
 
 
 def _is_same(tx: Tx, own: Cluster, report: ClusterReport, members: Collection[str]) -> bool:
     if own.cluster_name != report.cluster_name:
         return False
-    before = inventory.node_names(tx, own.id)
+    before = inventory_store.node_names(tx, own.id)
     if before and members:
         return 2 * len(before.intersection(members)) > len(before)
     return 2 * report.nodes > own.nodes
@@ -69,7 +68,7 @@ def may_report(tx: Tx, scope: Scope, agent_id: str, now: int) -> bool:
     """Return whether an agent may be the cluster's reporter: it already is, or there is none."""
     if scope.speaker in {None, agent_id} or (scope.speaker_until or 0) < now:
         return True
-    holder = agents.find(tx, scope.speaker or "")
+    holder = agent_store.find(tx, scope.speaker or "")
     return holder is None or holder.status == "revoked" or holder.cluster_pk != scope.scope
 
 

@@ -8,20 +8,21 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import fact_store as facts
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
-from nanny_ops.control.fleet.store import proxmox_store as store
-from nanny_ops.control.fleet.store import snapshot_store as snapshots
-from nanny_ops.control.fleet.store import storage_store as storages
-from nanny_ops.control.fleet.store import task_store as tasks
-from nanny_ops.control.fleet.store import usage_store as usage
+from nanny_ops.control.fleet.store import (
+    fact_store,
+    inventory_store,
+    patch_status_store,
+    proxmox_store,
+    snapshot_store,
+    storage_store,
+    task_store,
+    usage_store,
+)
 from nanny_ops.control.fleet.store.proxmox_store import Node
-from nanny_ops.control.patching.store import hold_store as package_exception
-from nanny_ops.control.patching.store import package_store as package
+from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 
 SECOND = 1_000_000
@@ -80,10 +81,10 @@ def is_same_machine(former: Agent | None, other: Machine, own: Machine, since: i
 
 def take_over(tx: Tx, agent_id: str, team_id: str, own: Machine, at: int) -> None:
     """Move data of earlier identities of the same machine to an agent outside a cluster."""
-    for node in store.standalone_nodes(tx, team_id, own.name, except_agent=agent_id):
-        former = agents.find(tx, node.scope)
+    for node in proxmox_store.standalone_nodes(tx, team_id, own.name, except_agent=agent_id):
+        former = agent_store.find(tx, node.scope)
         if is_same_machine(former, machine(node), own, _last_active_at(tx, agent_id), at):
-            _move_packages(tx, former, agents.find(tx, agent_id))
+            _move_packages(tx, former, agent_store.find(tx, agent_id))
             merge_scope(tx, node.scope, agent_id, None)
 
 
@@ -92,20 +93,20 @@ def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
 
     Agents that have reported since the new one came keep theirs.
     """
-    for last in inventory.reporters_on(tx, scope, node, except_agent=agent_id):
-        former = agents.find(tx, last.agent_id)
+    for last in inventory_store.reporters_on(tx, scope, node, except_agent=agent_id):
+        former = agent_store.find(tx, last.agent_id)
         if former is not None and (
             former.status == "revoked" or (former.last_seen or 0) <= _last_active_at(tx, agent_id)
         ):
-            _move_packages(tx, former, agents.find(tx, agent_id))
-            inventory.delete_reporter(tx, former.id)
+            _move_packages(tx, former, agent_store.find(tx, agent_id))
+            inventory_store.delete_reporter(tx, former.id)
 
 
 def hand_over(tx: Tx, former: Agent, at: int) -> None:
     """Move data of a revoked agent to the agent that its machine was enrolled as since, if there is one."""
-    for other in store.nodes_in(tx, former.id):
-        for node in store.standalone_nodes(tx, former.team_id, other.name, except_agent=former.id):
-            successor = agents.find(tx, node.scope)
+    for other in proxmox_store.nodes_in(tx, former.id):
+        for node in proxmox_store.standalone_nodes(tx, former.team_id, other.name, except_agent=former.id):
+            successor = agent_store.find(tx, node.scope)
             is_active = successor is not None and successor.status != "revoked"
             if is_active and is_same_machine(former, machine(other), machine(node), at, at):
                 _move_packages(tx, former, successor)
@@ -115,17 +116,19 @@ def hand_over(tx: Tx, former: Agent, at: int) -> None:
 
 def give_back(tx: Tx, agent_id: str, holder_id: str, node: str) -> None:
     """Take a node from an agent, and return what it has taken over from the node's holder."""
-    agent, holder = agents.find(tx, agent_id), agents.find(tx, holder_id)
+    agent, holder = agent_store.find(tx, agent_id), agent_store.find(tx, holder_id)
     if agent is None or holder is None:
         return
     if holder.cluster_pk is None:
-        if store.known_node(tx, holder.id, node) is None:
+        if proxmox_store.known_node(tx, holder.id, node) is None:
             _move_packages(tx, agent, holder)
             merge_scope(tx, agent.id, holder.id, None)
-    elif any(last.agent_id == agent.id for last in inventory.reporters_on(tx, holder.cluster_pk, node, holder.id)):
+    elif any(
+        last.agent_id == agent.id for last in inventory_store.reporters_on(tx, holder.cluster_pk, node, holder.id)
+    ):
         _move_packages(tx, agent, holder)
-        inventory.delete_reporter(tx, agent.id)
-        store.join(tx, agent.id, None)
+        inventory_store.delete_reporter(tx, agent.id)
+        proxmox_store.join(tx, agent.id, None)
 
 
 def is_same_host(one: Agent, other: Agent) -> bool:
@@ -135,7 +138,7 @@ def is_same_host(one: Agent, other: Agent) -> bool:
 
 def _last_active_at(tx: Tx, agent_id: str) -> int:
     """Return the time of an agent's last report, or of its enrolment."""
-    agent, last = agents.find(tx, agent_id), inventory.reporter(tx, agent_id)
+    agent, last = agent_store.find(tx, agent_id), inventory_store.reporter(tx, agent_id)
     return max(agent.created_at if agent else 0, last.heard_at if last else 0)
 
 
@@ -147,9 +150,9 @@ def _move_packages(tx: Tx, former: Agent | None, successor: Agent | None) -> Non
     if former is None or successor is None or not is_same_host(former, successor):
         return
     if former.status != "revoked":
-        package.inherit(tx, former.id, successor.id)
-        upkeep.inherit(tx, former.id, successor.id)
-    package_exception.inherit(tx, former.id, successor.id)
+        package_store.inherit(tx, former.id, successor.id)
+        patch_status_store.inherit(tx, former.id, successor.id)
+    hold_store.inherit(tx, former.id, successor.id)
 
 
 def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
@@ -157,23 +160,23 @@ def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
 
     The guests stay with the cluster; its reporting agent decides whether they are gone.
     """
-    former = store.cluster_of(tx, agent_id)
+    former = proxmox_store.cluster_of(tx, agent_id)
     if former == cluster_pk:
         return
-    store.join(tx, agent_id, cluster_pk)
+    proxmox_store.join(tx, agent_id, cluster_pk)
     if former is not None:
-        upkeep.follow(tx, former, cluster_pk or agent_id, agent_id)
+        patch_status_store.follow(tx, former, cluster_pk or agent_id, agent_id)
 
 
 def merge_scope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
     """Move all data of one scope into another; data that every report repeats is dropped instead."""
-    store.rescope(tx, old, new, cluster_pk)
-    snapshots.rescope(tx, old, new)
-    upkeep.rescope(tx, old, new)
-    if inventory.scope(tx, old) is None:
+    proxmox_store.rescope(tx, old, new, cluster_pk)
+    snapshot_store.rescope(tx, old, new)
+    patch_status_store.rescope(tx, old, new)
+    if inventory_store.scope(tx, old) is None:
         return
-    usage.move(tx, old, new)
-    tasks.rescope(tx, old, new, cluster_pk)
-    storages.drop_scope(tx, old)
-    facts.drop_scope(tx, old)
-    inventory.delete_scope(tx, old)
+    usage_store.move(tx, old, new)
+    task_store.rescope(tx, old, new, cluster_pk)
+    storage_store.drop_scope(tx, old)
+    fact_store.drop_scope(tx, old)
+    inventory_store.delete_scope(tx, old)

@@ -7,26 +7,21 @@ from functools import cached_property
 from typing import Any
 
 from nanny_ops.control.agents.agent_service import is_silent
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import reporting_agents_store as reporting_agents
+from nanny_ops.control.agents.store import agent_store, reporting_agents_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import series, usage
-from nanny_ops.control.fleet.store import fact_store as facts
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as store
-from nanny_ops.control.fleet.store import storage_store as storages_
-from nanny_ops.control.fleet.store import task_store as tasks_
+from nanny_ops.control.fleet.store import fact_store, inventory_store, proxmox_store, storage_store, task_store
 from nanny_ops.control.fleet.store.exposition_store import ExportedGuest
 from nanny_ops.control.fleet.store.inventory_store import Reporter
 from nanny_ops.protocol.clock import micros, stamp_micros
 
-Thing = store.Cluster | store.Node | store.Guest | storages_.Storage | tasks_.Task
-ALWAYS_REPORTED = (store.Cluster, storages_.Storage)
-NOUNS: dict[type, reporting_agents.Noun] = {
-    store.Cluster: "cluster",
-    store.Node: "node",
-    store.Guest: "guest",
-    storages_.Storage: "storage",
+Thing = proxmox_store.Cluster | proxmox_store.Node | proxmox_store.Guest | storage_store.Storage | task_store.Task
+ALWAYS_REPORTED = (proxmox_store.Cluster, storage_store.Storage)
+NOUNS: dict[type, reporting_agents_store.Noun] = {
+    proxmox_store.Cluster: "cluster",
+    proxmox_store.Node: "node",
+    proxmox_store.Guest: "guest",
+    storage_store.Storage: "storage",
 }
 
 
@@ -37,7 +32,7 @@ class Sources:
     ``mute`` holds the ids of objects that no agent reports any more.
     """
 
-    agents: Mapping[str, agents.Agent]
+    agents: Mapping[str, agent_store.Agent]
     reporters: Mapping[str, Reporter]
     clusters: Mapping[str, str]
     usage: Mapping[str, series.Series]
@@ -57,17 +52,19 @@ def sources_of(
     """Find the sources of some objects, and of further ``guests``, whose facts are not read."""
     agent_ids = {resource.reported_by for resource in resources} | {guest.reported_by for guest in guests}
     pks = {
-        resource.cluster_pk for resource in resources if not isinstance(resource, store.Cluster) and resource.cluster_pk
+        resource.cluster_pk
+        for resource in resources
+        if not isinstance(resource, proxmox_store.Cluster) and resource.cluster_pk
     } | {guest.cluster_pk for guest in guests if guest.cluster_pk}
-    reporters = inventory.reporters_by_agent(tx, agent_ids)
+    reporters = inventory_store.reporters_by_agent(tx, agent_ids)
     named = {name for resource in resources for name in all_names(resource)} if with_facts else set()
     return Sources(
-        agents=agents.get_many(tx, agent_ids),
+        agents=agent_store.get_many(tx, agent_ids),
         reporters=reporters,
-        clusters=store.cluster_names(tx, pks),
+        clusters=proxmox_store.cluster_names(tx, pks),
         usage={row.agent_id: series.unpack(row.usage) for row in reporters.values() if row.usage is not None},
-        lines=facts.problem_states(tx, agent_ids, named) if reporters and with_facts else {},
-        mute=_mute(tx, resources, now) | reporting_agents.unreported_ids(tx, "guest", guests, micros(now)),
+        lines=fact_store.problem_states(tx, agent_ids, named) if reporters and with_facts else {},
+        mute=_mute(tx, resources, now) | reporting_agents_store.unreported_ids(tx, "guest", guests, micros(now)),
         now=now,
     )
 
@@ -75,19 +72,23 @@ def sources_of(
 def _mute(tx: Tx, resources: Sequence[Thing], now: datetime) -> set[str]:
     found: set[str] = set()
     for kind, noun in NOUNS.items():
-        found |= reporting_agents.unreported_ids(
+        found |= reporting_agents_store.unreported_ids(
             tx, noun, [resource for resource in resources if isinstance(resource, kind)], micros(now)
         )
     return found
 
 
-def reading_of(resource: store.Node | store.Guest, key: str, sources: Sources) -> dict[str, float | None] | None:
+def reading_of(
+    resource: proxmox_store.Node | proxmox_store.Guest, key: str, sources: Sources
+) -> dict[str, float | None] | None:
     """Return the last usage reading of an object, None if its agent now reports another cluster."""
     found = values_of(resource, key, sources)
     return None if found is None else {name: series.known(value) for name, value in zip(*found, strict=True)}
 
 
-def values_of(resource: store.Node | store.Guest | ExportedGuest, key: str, sources: Sources) -> series.Row | None:
+def values_of(
+    resource: proxmox_store.Node | proxmox_store.Guest | ExportedGuest, key: str, sources: Sources
+) -> series.Row | None:
     """Do the same without building a dictionary; unknown is NaN."""
     readings = sources.usage.get(resource.reported_by)
     if readings is None or sources.reporters[resource.reported_by].scope != resource.scope:
@@ -98,25 +99,25 @@ def values_of(resource: store.Node | store.Guest | ExportedGuest, key: str, sour
 def own_names(resource: Thing) -> set[str]:
     """Return the names that facts may use for an object."""
     match resource:
-        case store.Cluster():
+        case proxmox_store.Cluster():
             return {resource.cluster_name}
-        case store.Node():
+        case proxmox_store.Node():
             return {resource.name}
-        case store.Guest():
+        case proxmox_store.Guest():
             return {usage.guest_key(resource.kind, resource.vmid)}
-        case storages_.Storage():
+        case storage_store.Storage():
             return {resource.name, f"{resource.node}/{resource.name}"}
     return {resource.node}
 
 
 def all_names(resource: Thing) -> set[str]:
     """Return the names of facts about an object; some facts about guests have the name of their node."""
-    return own_names(resource) | ({resource.node} if isinstance(resource, store.Guest) else set())
+    return own_names(resource) | ({resource.node} if isinstance(resource, proxmox_store.Guest) else set())
 
 
 def is_unreported(resource: Thing, sources: Sources) -> bool:
     """Check whether no agent reports an object any more; a failed task never changes."""
-    if isinstance(resource, tasks_.Task):
+    if isinstance(resource, task_store.Task):
         return resource.reported_by not in sources.heard
     return resource.id in sources.mute
 
@@ -127,7 +128,7 @@ def reported_at(resource: Thing | ExportedGuest, sources: Sources) -> int:
     A report may omit unchanged nodes and guests. It counts for them while it is about their cluster and its agent still
     reports them. Clusters and storages are in every report.
     """
-    if isinstance(resource, tasks_.Task):
+    if isinstance(resource, task_store.Task):
         return resource.created_at
     last = sources.reporters.get(resource.reported_by)
     if last is None or isinstance(resource, ALWAYS_REPORTED) or last.scope != resource.scope:

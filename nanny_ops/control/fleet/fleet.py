@@ -11,8 +11,7 @@ from typing import Any, Literal, NamedTuple
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import guest_system, series, usage
-from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import guest_system, patch_status, series, usage
 from nanny_ops.control.fleet.data_source import (
     Sources,
     Thing,
@@ -25,15 +24,12 @@ from nanny_ops.control.fleet.data_source import (
     sources_of,
     values_of,
 )
-from nanny_ops.control.fleet.store import fact_store as facts
-from nanny_ops.control.fleet.store import proxmox_store as store
-from nanny_ops.control.fleet.store import storage_store as storages_
-from nanny_ops.control.fleet.store import task_store as tasks_
+from nanny_ops.control.fleet.store import fact_store, proxmox_store, storage_store, task_store
 from nanny_ops.control.fleet.store.exposition_store import ExportedGuest, guests_of
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import micros, stamp_micros
 
-Measured = store.Node | store.Guest | storages_.Storage
+Measured = proxmox_store.Node | proxmox_store.Guest | storage_store.Storage
 MeasuredNoun = Literal["guest", "node", "storage"]
 #: Maximum number of objects of one kind in a response to a monitoring system.
 MAX_ROWS = 100_000
@@ -41,11 +37,11 @@ MAX_ROWS = 100_000
 MAX_NAMED = 20
 #: Prefixes of the sections that describe each kind of object.
 SECTIONS: dict[type, frozenset[str]] = {
-    store.Cluster: frozenset({"cluster", "rights", "resources", "guests", "storages"}),
-    store.Node: frozenset({"node", "nodes"}),
-    store.Guest: frozenset({"guest", "guests", "rights", "resources"}),
-    storages_.Storage: frozenset({"storage", "storages"}),
-    tasks_.Task: frozenset({"task", "tasks"}),
+    proxmox_store.Cluster: frozenset({"cluster", "rights", "resources", "guests", "storages"}),
+    proxmox_store.Node: frozenset({"node", "nodes"}),
+    proxmox_store.Guest: frozenset({"guest", "guests", "rights", "resources"}),
+    storage_store.Storage: frozenset({"storage", "storages"}),
+    task_store.Task: frozenset({"task", "tasks"}),
 }
 #: The section that guests of a kind do not have: a fact about all guests does not apply to them.
 _OTHER_KIND = {"lxc": "guest.agent", "qemu": "guest.addresses"}
@@ -82,37 +78,41 @@ class Fleet:
 
 def clusters(tx: Tx, person: Person, limit: int, offset: int, name: str, now: datetime) -> Page:
     """List clusters."""
-    found, total = store.cluster_page(tx, person.teams, limit, offset, name)
+    found, total = proxmox_store.cluster_page(tx, person.teams, limit, offset, name)
     return Page(_to_responses(tx, found, now), total)
 
 
 def nodes(tx: Tx, person: Person, limit: int, offset: int, cluster: str, name: str, now: datetime, **more: Any) -> Page:
     """List nodes; ``more`` are further filters of the store. Raises NotFound for a cluster that does not exist."""
-    found, total = store.node_page(tx, person.teams, limit, offset, cluster=cluster, name=name, now=micros(now), **more)
+    found, total = proxmox_store.node_page(
+        tx, person.teams, limit, offset, cluster=cluster, name=name, now=micros(now), **more
+    )
     if not total:
         _require_exists(tx, person, cluster)
     return Page(_to_responses(tx, found, now), total)
 
 
-def guests(tx: Tx, person: Person, limit: int, offset: int, wanted: store.GuestFilter, now: datetime) -> Page:
+def guests(tx: Tx, person: Person, limit: int, offset: int, wanted: proxmox_store.GuestFilter, now: datetime) -> Page:
     """List guests. Raises NotFound for a cluster or node that does not exist."""
-    found, total = store.guest_page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
+    found, total = proxmox_store.guest_page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
         _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
-def storages(tx: Tx, person: Person, limit: int, offset: int, wanted: storages_.StorageFilter, now: datetime) -> Page:
+def storages(
+    tx: Tx, person: Person, limit: int, offset: int, wanted: storage_store.StorageFilter, now: datetime
+) -> Page:
     """List storages. Raises NotFound for a cluster or node that does not exist."""
-    found, total = storages_.page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
+    found, total = storage_store.page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
     if not total:
         _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
 
 
-def tasks(tx: Tx, person: Person, limit: int, offset: int, wanted: tasks_.TaskFilter, now: datetime) -> Page:
+def tasks(tx: Tx, person: Person, limit: int, offset: int, wanted: task_store.TaskFilter, now: datetime) -> Page:
     """List tasks that failed. Raises NotFound for a cluster or node that does not exist."""
-    found, total = tasks_.page(tx, person.teams, limit, offset, wanted)
+    found, total = task_store.page(tx, person.teams, limit, offset, wanted)
     if not total:
         _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
@@ -123,10 +123,10 @@ def list_for_export(tx: Tx, person: Person, cluster: str, now: datetime) -> Flee
 
     Raises NotFound.
     """
-    found_clusters, _ = store.cluster_page(tx, person.teams, MAX_ROWS, 0)
-    found_nodes, _ = store.node_page(tx, person.teams, MAX_ROWS, 0, cluster=cluster, gone=False)
+    found_clusters, _ = proxmox_store.cluster_page(tx, person.teams, MAX_ROWS, 0)
+    found_nodes, _ = proxmox_store.node_page(tx, person.teams, MAX_ROWS, 0, cluster=cluster, gone=False)
     found_guests = guests_of(tx, person.teams, cluster)
-    found_storages, _ = storages_.page(tx, person.teams, MAX_ROWS, 0, storages_.StorageFilter(cluster=cluster))
+    found_storages, _ = storage_store.page(tx, person.teams, MAX_ROWS, 0, storage_store.StorageFilter(cluster=cluster))
     chosen = [item for item in found_clusters if cluster in {"", item.id, item.cluster_name}]
     if cluster and not chosen:
         _require_exists(tx, person, cluster)
@@ -142,35 +142,35 @@ def list_for_export(tx: Tx, person: Person, cluster: str, now: datetime) -> Flee
 
 def cluster(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one cluster with all reported details. Raises NotFound."""
-    return _detail(tx, store.cluster(tx, key, person.teams), "cluster", key, now)
+    return _detail(tx, proxmox_store.cluster(tx, key, person.teams), "cluster", key, now)
 
 
 def node(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one node with all reported details. Raises NotFound."""
-    return _detail(tx, store.node(tx, key, person.teams), "node", key, now)
+    return _detail(tx, proxmox_store.node(tx, key, person.teams), "node", key, now)
 
 
 def guest(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one guest with all reported details. Raises NotFound."""
-    return _detail(tx, store.guest(tx, key, person.teams), "guest", key, now)
+    return _detail(tx, proxmox_store.guest(tx, key, person.teams), "guest", key, now)
 
 
 def storage(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one storage. Raises NotFound."""
-    return _detail(tx, storages_.find(tx, key, person.teams), "storage", key, now)
+    return _detail(tx, storage_store.find(tx, key, person.teams), "storage", key, now)
 
 
 def task(tx: Tx, person: Person, key: str, now: datetime) -> dict[str, Any]:
     """Show one task that failed, by our id or its UPID. Raises NotFound."""
-    return _detail(tx, tasks_.find(tx, key, person.teams), "task", key, now)
+    return _detail(tx, task_store.find(tx, key, person.teams), "task", key, now)
 
 
 def measured(tx: Tx, person: Person, noun: MeasuredNoun, key: str) -> Measured:
     """Return an object whose usage is kept. Raises NotFound."""
     finders: dict[str, Callable[[Tx, str, Collection[str]], Measured | None]] = {
-        "guest": store.guest,
-        "node": store.node,
-        "storage": storages_.find,
+        "guest": proxmox_store.guest,
+        "node": proxmox_store.node,
+        "storage": storage_store.find,
     }
     found = finders[noun](tx, key, person.teams)
     if found is None:
@@ -181,11 +181,11 @@ def measured(tx: Tx, person: Person, noun: MeasuredNoun, key: str) -> Measured:
 def object_of(resource: Thing) -> str:
     """Return an object's name in usage readings."""
     match resource:
-        case store.Guest():
+        case proxmox_store.Guest():
             return usage.guest_key(resource.kind, resource.vmid)
-        case store.Node():
+        case proxmox_store.Node():
             return usage.node_key(resource.name)
-        case storages_.Storage():
+        case storage_store.Storage():
             return usage.storage_key(resource.node, resource.name)
     return ""
 
@@ -193,7 +193,7 @@ def object_of(resource: Thing) -> str:
 def _require_exists(tx: Tx, person: Person, cluster: str, node: str = "") -> None:
     """Raise NotFound if a list is empty because a filter names something that does not exist."""
     for noun, name in (("cluster", cluster), ("node", node)):
-        existing = store.names(tx, person.teams, noun) if name else {}
+        existing = proxmox_store.names(tx, person.teams, noun) if name else {}
         if name and name not in existing and name not in existing.values():
             listed = ", ".join(sorted(set(existing.values()))[:MAX_NAMED]) or "none"
             raise NotFound(f"There is no {noun} '{name}'. There are: {listed}.")
@@ -208,14 +208,14 @@ def _detail(tx: Tx, resource: Thing | None, noun: str, key: str, now: datetime) 
 
 def _known(tx: Tx, resource: Thing, now: datetime) -> list[dict[str, Any]]:
     """Return the quality of each section; a fact about the object overrides one about the whole section."""
-    scope = resource.id if isinstance(resource, store.Cluster) else resource.scope
-    lines = facts.for_objects(tx, scope, resource.reported_by, all_names(resource), SECTIONS[type(resource)])
-    foreign = _OTHER_KIND.get(resource.kind) if isinstance(resource, store.Guest) else None
-    by_section: dict[str, facts.Fact] = {}
+    scope = resource.id if isinstance(resource, proxmox_store.Cluster) else resource.scope
+    lines = fact_store.for_objects(tx, scope, resource.reported_by, all_names(resource), SECTIONS[type(resource)])
+    foreign = _OTHER_KIND.get(resource.kind) if isinstance(resource, proxmox_store.Guest) else None
+    by_section: dict[str, fact_store.Fact] = {}
     for line in lines:
         if line.section != foreign and (line.object or line.section not in by_section):
             by_section[line.section] = line
-    if isinstance(resource, store.Guest):
+    if isinstance(resource, proxmox_store.Guest):
         by_section = {
             name: replace(item, reason=guest_system.reason(item, resource)) for name, item in by_section.items()
         }
@@ -228,12 +228,12 @@ def _count_problems(resource: Thing, lines: Mapping[tuple[str, str], Mapping[str
     for name in ("", *sorted(all_names(resource) - own_names(resource)), *sorted(own_names(resource))):
         found.update(lines.get((resource.reported_by, name), {}))
     own = SECTIONS[type(resource)]
-    foreign = _OTHER_KIND.get(resource.kind) if isinstance(resource, store.Guest) else None
+    foreign = _OTHER_KIND.get(resource.kind) if isinstance(resource, proxmox_store.Guest) else None
     parts = [state for section, state in found.items() if section.partition(".")[0] in own and section != foreign]
-    return dict(Counter(state for state in parts if state in facts.PROBLEM_STATES))
+    return dict(Counter(state for state in parts if state in fact_store.PROBLEM_STATES))
 
 
-def _fact(line: facts.Fact, now: datetime) -> dict[str, Any]:
+def _fact(line: fact_store.Fact, now: datetime) -> dict[str, Any]:
     return {
         "section": line.section,
         "state": line.state,
@@ -247,7 +247,9 @@ def _fact(line: facts.Fact, now: datetime) -> dict[str, Any]:
 
 def _to_responses(tx: Tx, resources: Sequence[Thing], now: datetime) -> list[dict[str, Any]]:
     """Return objects as responses, guests with their patch status."""
-    kept = upkeep.of_guests(tx, [resource for resource in resources if isinstance(resource, store.Guest)], now)
+    kept = patch_status.of_guests(
+        tx, [resource for resource in resources if isinstance(resource, proxmox_store.Guest)], now
+    )
     return [
         {**shown, **kept.get(shown["id"], {})} for shown in _without_upkeep(resources, sources_of(tx, resources, now))
     ]
@@ -272,29 +274,31 @@ def _for_export(found: Sequence[ExportedGuest], sources: Sources) -> Iterator[Gu
 
 def _task_row(resource: Thing, sources: Sources) -> dict[str, Any]:
     match resource:
-        case store.Cluster():
+        case proxmox_store.Cluster():
             return _cluster(resource, sources)
-        case store.Node():
+        case proxmox_store.Node():
             return {**_node(resource, sources), **_usage_and_quality(resource, sources)}
-        case store.Guest():
+        case proxmox_store.Guest():
             return {**_guest(resource, sources), **_usage_and_quality(resource, sources)}
-        case storages_.Storage():
+        case storage_store.Storage():
             return _storage(resource, sources)
     return _task(resource, sources)
 
 
-def _place(resource: store.Node | store.Guest | storages_.Storage | tasks_.Task, sources: Sources) -> dict[str, Any]:
+def _place(
+    resource: proxmox_store.Node | proxmox_store.Guest | storage_store.Storage | task_store.Task, sources: Sources
+) -> dict[str, Any]:
     return {"cluster": resource.cluster_pk, "cluster_name": sources.clusters.get(resource.cluster_pk or "")}
 
 
-def _cluster(resource: store.Cluster, sources: Sources) -> dict[str, Any]:
+def _cluster(resource: proxmox_store.Cluster, sources: Sources) -> dict[str, Any]:
     names = ("id", "cluster_id", "cluster_name", "nodes", "quorate", "version")
     known = not is_unreported(resource, sources)
     status = ("quorate" if resource.quorate else "no quorum") if known else "unknown"
     return {**{name: getattr(resource, name) for name in names}, "status": status}
 
 
-def _node(resource: store.Node, sources: Sources) -> dict[str, Any]:
+def _node(resource: proxmox_store.Node, sources: Sources) -> dict[str, Any]:
     mute = resource.unknown_since is not None or is_unreported(resource, sources)
     status = "unknown" if mute else "online" if resource.online else "offline"
     return {
@@ -307,7 +311,7 @@ def _node(resource: store.Node, sources: Sources) -> dict[str, Any]:
     }
 
 
-def _guest_status(resource: store.Guest | ExportedGuest, sources: Sources) -> str:
+def _guest_status(resource: proxmox_store.Guest | ExportedGuest, sources: Sources) -> str:
     return "unknown" if resource.unknown_since is not None or resource.id in sources.mute else resource.status
 
 
@@ -316,7 +320,7 @@ def split_tags(text: str) -> list[str]:
     return text.replace(";", " ").replace(",", " ").split()
 
 
-def _guest(resource: store.Guest, sources: Sources) -> dict[str, Any]:
+def _guest(resource: proxmox_store.Guest, sources: Sources) -> dict[str, Any]:
     return {
         **{name: getattr(resource, name) for name in ("id", "vmid", "kind", "name", "node", "ostype")},
         "status": _guest_status(resource, sources),
@@ -333,7 +337,7 @@ def _guest(resource: store.Guest, sources: Sources) -> dict[str, Any]:
     }
 
 
-def _storage(resource: storages_.Storage, sources: Sources) -> dict[str, Any]:
+def _storage(resource: storage_store.Storage, sources: Sources) -> dict[str, Any]:
     names = ("id", "name", "node", "kind", "shared", "used", "total")
     return {
         **{name: getattr(resource, name) for name in names},
@@ -348,7 +352,7 @@ def _storage(resource: storages_.Storage, sources: Sources) -> dict[str, Any]:
     }
 
 
-def _task(resource: tasks_.Task, sources: Sources) -> dict[str, Any]:
+def _task(resource: task_store.Task, sources: Sources) -> dict[str, Any]:
     names = ("id", "upid", "node", "kind", "about", "user", "status")
     return {
         **{name: getattr(resource, name) for name in names},
@@ -358,7 +362,7 @@ def _task(resource: tasks_.Task, sources: Sources) -> dict[str, Any]:
     }
 
 
-def _usage_and_quality(resource: store.Node | store.Guest, sources: Sources) -> dict[str, Any]:
+def _usage_and_quality(resource: proxmox_store.Node | proxmox_store.Guest, sources: Sources) -> dict[str, Any]:
     """Return the last usage reading or None, and the number of sections whose data is not current, by state."""
     reading = reading_of(resource, object_of(resource), sources)
     return {

@@ -8,20 +8,16 @@ from typing import Any, Literal, NamedTuple
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.fleet import series, usage
+from nanny_ops.control.fleet import patch_status, series, usage
 from nanny_ops.control.fleet.patch_status import Assessment
-from nanny_ops.control.fleet.store import guest_search_store as store
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store import guest_search_store, inventory_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.support.validators import tags
 
 UNKNOWN = "unknown"
 Updates = Literal["", "security", "pending", "up_to_date", "unknown", "reboot"]
-_NOT_READ = Assessment(Upkeep(scope="", target="", team_id=""), upkeep.NONE_PENDING, "unknown", "")
+_NOT_READ = Assessment(Upkeep(scope="", target="", team_id=""), patch_status.NONE_PENDING, "unknown", "")
 
 
 class Entry(NamedTuple):
@@ -77,11 +73,11 @@ def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[E
 
     Reading their updates doubles the time, so unless ``rated`` they are left unknown, for :func:`rate` to read a page.
     """
-    guests = selection.guest_summaries(tx, person.teams)
-    mute = upkeep.unreported(tx, guests, now)
-    assessed = upkeep.assess(tx, (), guests, mute, now) if rated else {}
-    checked = {} if rated else store.distributions(tx, person.teams)
-    clusters, systems = proxmox.names(tx, person.teams, "cluster"), selection.systems(tx, person.teams)
+    guests = selection_store.guest_summaries(tx, person.teams)
+    mute = patch_status.unreported(tx, guests, now)
+    assessed = patch_status.assess(tx, (), guests, mute, now) if rated else {}
+    checked = {} if rated else guest_search_store.distributions(tx, person.teams)
+    clusters, systems = proxmox_store.names(tx, person.teams, "cluster"), selection_store.systems(tx, person.teams)
     split_tags, entries = cache(lambda text: sorted(tags(text))), []
     for guest in guests:
         found = assessed.get(guest.id, _NOT_READ)
@@ -96,7 +92,7 @@ def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[E
 def rate(tx: Tx, entries: Sequence[Entry], now: datetime) -> list[Entry]:
     """Return guests with their updates."""
     guests = [entry.guest for entry in entries]
-    assessed = upkeep.assess(tx, (), guests, upkeep.unreported(tx, guests, now), now)
+    assessed = patch_status.assess(tx, (), guests, patch_status.unreported(tx, guests, now), now)
     return [entry._replace(upkeep=assessed[entry.guest.id]) for entry in entries]
 
 
@@ -107,7 +103,7 @@ def _system(found: Assessment) -> dict[str, str]:
 def usage_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, tuple[float | None, float | None]]:
     """Return the used fractions of CPU and memory by id, for the running guests of a page."""
     running = [entry.guest for entry in entries if entry.status == "running"]
-    reporters = inventory.reporters_by_agent(tx, {guest.reported_by for guest in running}).values()
+    reporters = inventory_store.reporters_by_agent(tx, {guest.reported_by for guest in running}).values()
     readings = {(row.agent_id, row.scope): series.unpack(row.usage) for row in reporters if row.usage}
     found = {}
     for guest in running:

@@ -3,7 +3,7 @@
 import re
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import fact_store as facts
+from nanny_ops.control.fleet.store import fact_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.protocol.guest import agent_lacks
 
@@ -27,7 +27,7 @@ def unknown_reason(tx: Tx, guest: Guest) -> str:
     return f"The operating system of virtual machine {guest.vmid} is not known yet. {_reason(tx, guest)}"
 
 
-def reason(line: facts.Fact, guest: Guest) -> str:
+def reason(line: fact_store.Fact, guest: Guest) -> str:
     """Return why a section is missing for a guest; a reason for all guests may contain the path of another one."""
     if line.state != "forbidden":
         return line.reason
@@ -47,9 +47,9 @@ def _reason(tx: Tx, guest: Guest) -> str:
     return "Its guest agent is queried every few minutes; try again later."
 
 
-def _line(tx: Tx, guest: Guest) -> facts.Fact | None:
+def _line(tx: Tx, guest: Guest) -> fact_store.Fact | None:
     """Return the fact about the guest agent; one for this guest takes precedence over one for all guests."""
     name = f"{guest.kind}/{guest.vmid}"
-    lines = facts.for_objects(tx, guest.scope, guest.reported_by, [name], {"guest"})
+    lines = fact_store.for_objects(tx, guest.scope, guest.reported_by, [name], {"guest"})
     found = [line for line in lines if line.section == SECTION]
     return next((item for item in found if item.object), found[0] if found else None)

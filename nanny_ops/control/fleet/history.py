@@ -9,7 +9,7 @@ from nanny_ops.control.agents.metrics import between
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet, rollup, series
 from nanny_ops.control.fleet.rollup import DAY, SLOT, SLOTS
-from nanny_ops.control.fleet.store import usage_store as store
+from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.control.fleet.store.usage_store import HOUR
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -75,7 +75,7 @@ def _raw(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float 
 def _readings(tx: Tx, query: HistoryQuery, since: int) -> list[rollup.Point]:
     """Return an object's raw readings, oldest first."""
     found: list[rollup.Point] = []
-    for row in store.between(tx, query.scope, (query.team_id,), since, query.until, READINGS):
+    for row in usage_store.between(tx, query.scope, (query.team_id,), since, query.until, READINGS):
         readings = series.unpack(row.body)
         if query.key in readings.keys:
             found.append((row.at, readings.at(readings.keys.index(query.key))))
@@ -100,9 +100,9 @@ def _rollup_slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[st
 
 def _slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float]]]:
     since = query.since - query.since % WIDTHS[query.resolution]
-    progress = store.progress(tx, query.scope)
+    progress = usage_store.progress(tx, query.scope)
     done = progress.done_until if progress is not None else since
-    days = store.days_of(tx, query.scope, (query.team_id,), query.key, since // DAY, query.until // DAY)
+    days = usage_store.days_of(tx, query.scope, (query.team_id,), query.key, since // DAY, query.until // DAY)
     for day, body in sorted(days.items()):
         stored = series.unpack(body)
         for slot in range(SLOTS):

@@ -7,14 +7,13 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.agent_service import health
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.reach import Places, Reach, places
-from nanny_ops.control.fleet.store import proxmox_store as inventory
-from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store import proxmox_store, selection_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.support.validators import tags
 from nanny_ops.protocol.host import HostRow
@@ -39,12 +38,12 @@ class _Lookup:
 
 def page(tx: Tx, person: Person, limit: int, offset: int, now: datetime) -> tuple[list[HostRow], int]:
     """Return a page of hosts by name, then guests by VMID, and the total; omit those that are revoked or gone."""
-    enrolled, _ = agents.page(tx, person.teams, MAX_ROWS, 0)
+    enrolled, _ = agent_store.page(tx, person.teams, MAX_ROWS, 0)
     trusted = [item for item in enrolled if item.status != "revoked"]
     hosts = trusted[offset : offset + limit]
     left = limit - len(hosts)
-    found, total = inventory.guest_page(
-        tx, person.teams, max(left, 1), max(0, offset - len(trusted)), inventory.GuestFilter()
+    found, total = proxmox_store.guest_page(
+        tx, person.teams, max(left, 1), max(0, offset - len(trusted)), proxmox_store.GuestFilter()
     )
     guests = found[:left]
     known = _known(tx, person, enrolled, hosts, guests, now)
@@ -54,14 +53,14 @@ def page(tx: Tx, person: Person, limit: int, offset: int, now: datetime) -> tupl
 def _known(
     tx: Tx, person: Person, enrolled: Sequence[Agent], hosts: Sequence[Agent], guests: Sequence[Guest], now: datetime
 ) -> _Lookup:
-    reporters = selection.reporting(tx, person.teams)
-    mute = upkeep.unreported(tx, guests, now)
+    reporters = selection_store.reporting(tx, person.teams)
+    mute = patch_status.unreported(tx, guests, now)
     return _Lookup(
         agents={item.id: item for item in enrolled},
         reporters=reporters,
         homes={agent_id: node for (_, node), agent_id in reporters.items()},
-        clusters=inventory.names(tx, person.teams, "cluster"),
-        upkeep=upkeep.assess(tx, hosts, guests, mute, now),
+        clusters=proxmox_store.names(tx, person.teams, "cluster"),
+        upkeep=patch_status.assess(tx, hosts, guests, mute, now),
         mute=mute,
         places=places(tx, person.teams, reporters),
         now=now,

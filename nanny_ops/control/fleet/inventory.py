@@ -13,16 +13,15 @@ from typing import Any
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import node_claim
 from nanny_ops.control.agents.agent_service import require_current_team
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.fleet import data_handover, inventory_merge, proxmox, snapshot, storage, task, usage
 from nanny_ops.control.fleet.cluster import elect_reporter, identify, may_report, silent_after
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.inventory_merge import MergeContext
-from nanny_ops.control.fleet.store import fact_store, proxmox_store
-from nanny_ops.control.fleet.store import inventory_store as store
+from nanny_ops.control.fleet.store import fact_store, inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp
@@ -58,8 +57,8 @@ def ingest(
     at, seen = instant(report.at, now), micros(now)
     proxmox_store.lock(tx)
     require_current_team(tx, agent)
-    agents.change(tx, agent.id, last_seen=seen)
-    last = store.reporter(tx, agent.id)
+    agent_store.change(tx, agent.id, last_seen=seen)
+    last = inventory_store.reporter(tx, agent.id)
     if report.node == UNNAMED and last is not None:  # it has restarted and cannot read Proxmox VE yet
         report = replace(report, node=last.node)
     if not _is_admitted(tx, agent, report, decoded, is_connected, now):
@@ -93,7 +92,7 @@ def _is_admitted(
     if report.node == UNNAMED:
         return not node_claim.is_held_back(tx, agent.id)
 
-    def holders() -> list[agents.Agent]:
+    def holders() -> list[agent_store.Agent]:
         cluster_pk = proxmox_store.cluster_of(tx, agent.id)
         if (named := report.cluster) is not None:
             known = proxmox_store.known_cluster(tx, agent.team_id, named.cluster_id, named.cluster_name)
@@ -114,7 +113,7 @@ def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, see
             cluster_pk = None
         if cluster_pk is None:
             data_handover.take_over(tx, agent.id, agent.team_id, _machine(tx, agent, report, decoded), seen)
-        name = store.cluster_name(tx, cluster_pk) if cluster_pk else ""
+        name = inventory_store.cluster_name(tx, cluster_pk) if cluster_pk else ""
         return Place(agent.team_id, cluster_pk or agent.id, cluster_pk, name)
     cluster = report.cluster
     known = identify(tx, agent, cluster, report.members or ())
@@ -157,7 +156,7 @@ def _seen(
     last: Reporter | None,
 ) -> MergeContext:
     """Choose the cluster's reporter, and return the report with the data that decides which parts are accepted."""
-    scope = store.scope(tx, place.scope)
+    scope = inventory_store.scope(tx, place.scope)
     known = scope is not None
     scope = scope or Scope(place.scope, place.team_id, created_at=seen)
     late = last is not None and at < last.at
@@ -171,8 +170,8 @@ def _seen(
     elif place.cluster_pk is not None:
         is_reporter = scope.speaker == agent.id and (scope.speaker_until or 0) >= seen
     if not known or is_reporter:
-        store.put_scope(tx, scope, known=known)
-    active = store.active_nodes(tx, place.scope, seen, except_agent=agent.id) if place.cluster_pk else set()
+        inventory_store.put_scope(tx, scope, known=known)
+    active = inventory_store.active_nodes(tx, place.scope, seen, except_agent=agent.id) if place.cluster_pk else set()
     guests = [*(decoded.get("lxc") or []), *(decoded.get("qemu") or [])]
     bodies = (decoded.get("cluster") or {}, decoded, decoded.get("nodes") or [], guests)
     return MergeContext(agent, report, *bodies, at, seen, place, scope, last, is_reporter, frozenset(active))
@@ -207,7 +206,7 @@ def _write(tx: Tx, context: MergeContext) -> bool:
     changes += task.ingest(tx, place, report.tasks, context.agent.id, context.now, context.scope.created_at, keep_since)
     _ingest_facts(tx, place, report.facts, context.agent.id, context.at)
     _compare_snapshots(tx, context)
-    change.emit(tx, place, changes, context.now)
+    fleet_events.emit(tx, place, changes, context.now)
     return incomplete
 
 
@@ -273,7 +272,7 @@ def _remember(tx: Tx, context: MergeContext, body: bytes | None, incomplete: boo
             last.usage if last and same else None, body, usage.hours(context.report, context.is_authoritative_for)
         ),
     )
-    store.put_reporter(tx, row, known=last is not None)
+    inventory_store.put_reporter(tx, row, known=last is not None)
 
 
 def _answer(tx: Tx, context: MergeContext, incomplete: bool | None) -> InventoryAnswer:
@@ -285,6 +284,8 @@ def _answer(tx: Tx, context: MergeContext, incomplete: bool | None) -> Inventory
     since = context.last.lacking_at if context.last is not None else None
     silent: list[str] = []
     if context.is_reporter and context.place.cluster_pk is not None:
-        silent = sorted(store.node_names(tx, context.place.scope) - context.active_nodes - {context.report.node})
+        silent = sorted(
+            inventory_store.node_names(tx, context.place.scope) - context.active_nodes - {context.report.node}
+        )
     resend = bool(incomplete) and since is not None and since < context.at
     return InventoryAnswer(reports_cluster=offered, speaks_for=silent, resend=resend)

@@ -7,10 +7,10 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.fleet import series
-from nanny_ops.control.fleet.store import inventory_store as store
+from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
 from nanny_ops.protocol.inventory import InventoryReport
@@ -72,7 +72,7 @@ class MergeContext:
 
 def merge_nodes(tx: Tx, context: MergeContext) -> tuple[dict[str, Node], list[Change]]:
     """Store nodes; return all nodes of the scope by name, and the changes."""
-    known = store.nodes_of(tx, context.place.scope)
+    known = inventory_store.nodes_of(tx, context.place.scope)
     reported = {
         report.name: _node(context, report, body, known.get(report.name))
         for report, body in zip(context.report.nodes, context.nodes, strict=True)
@@ -86,7 +86,9 @@ def merge_nodes(tx: Tx, context: MergeContext) -> tuple[dict[str, Node], list[Ch
     for name, new in reported.items():
         changes += _of_node(context, known.get(name), new)
     fresh = [new for name, new in reported.items() if name not in known]
-    store.put_nodes(tx, fresh, [new for name, new in reported.items() if name in known and new != known[name]])
+    inventory_store.put_nodes(
+        tx, fresh, [new for name, new in reported.items() if name in known and new != known[name]]
+    )
     return {**known, **reported}, changes
 
 
@@ -186,11 +188,11 @@ def _name_only_row(context: MergeContext, name: str, status: str | None) -> Node
 def _of_node(context: MergeContext, old: Node | None, new: Node) -> Iterator[Change]:
     if old is None or old.gone_at is not None:
         if new.gone_at is None and context.place.cluster_pk is not None and context.scope.listed_at is not None:
-            yield change.of_node("node.joined", new)
+            yield fleet_events.of_node("node.joined", new)
     elif new.gone_at is not None:
-        yield change.of_node("node.left", new)
+        yield fleet_events.of_node("node.left", new)
     elif bool(old.online) != bool(new.online):
-        yield change.of_node("node.online" if new.online else "node.offline", new)
+        yield fleet_events.of_node("node.online" if new.online else "node.offline", new)
 
 
 def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tuple[list[Change], bool]:
@@ -202,8 +204,8 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
         if context.is_authoritative_for(report.node)
     }
     node = None if context.is_reporter else context.report.node
-    known = store.guests_of(tx, context.place.scope, node=node, vmids=reported.keys())
-    bodies = store.bodies_of(tx, context.place.scope, reported.keys() & known.keys())
+    known = inventory_store.guests_of(tx, context.place.scope, node=node, vmids=reported.keys())
+    bodies = inventory_store.bodies_of(tx, context.place.scope, reported.keys() & known.keys())
     fresh: list[Guest] = []
     changed: list[Guest] = []
     changes: list[Change] = []
@@ -214,8 +216,8 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
         new = guest_row(context.place, context.agent, report, body, context.now, context.at, old)
         (fresh if old is None else changed).append(new)
         changes += of_guest(context.scope, old, new, bodies.get(vmid, {}), body)
-    store.add_guests(tx, fresh)
-    store.change_guests(tx, changed)
+    inventory_store.add_guests(tx, fresh)
+    inventory_store.change_guests(tx, changed)
     view: dict[int, Any] = {**known, **{row.vmid: row for row in (*fresh, *changed)}}
     changes += _statuses(tx, context, view, reported.keys())
     _mark_unknown(tx, context, view, nodes)
@@ -259,31 +261,31 @@ def guest_row(place: Place, agent: HostAgent, report: GuestReport, body: Body, n
 
 def of_guest(scope: Scope | None, old: Any, new: Guest, before: Body, after: Body) -> list[Change]:
     """Return the changes of a guest by its new body. The first report of a scope causes no ``guest.created``."""
-    created = [change.for_guest("guest.created", new)]
+    created = [fleet_events.for_guest("guest.created", new)]
     if old is None:
         known_before = scope is None or scope.listed_at is None or new.vmid in scope.undescribed
         return [] if known_before else created
     if old.kind != new.kind:
-        return [*([] if old.gone_at else [change.for_guest("guest.destroyed", old)]), *created]
-    return change.of_guest(old, new, before, after) if old.gone_at is None else created
+        return [*([] if old.gone_at else [fleet_events.for_guest("guest.destroyed", old)]), *created]
+    return fleet_events.of_guest(old, new, before, after) if old.gone_at is None else created
 
 
 def merge_guest_list(tx: Tx, place: Place, scope: Scope, vmids: Collection[int], at: int, now: int) -> list[Change]:
     """Apply a complete list of a scope's guests: others are gone, unless they were reported later."""
     if scope.listed_at is not None and at < scope.listed_at:
         return []
-    rows = store.guests_of(tx, place.scope, node=None, vmids=())
+    rows = inventory_store.guests_of(tx, place.scope, node=None, vmids=())
     listed = set(vmids)
     lost = [row for row in rows.values() if not row.gone_at and row.vmid not in listed and (row.told_at or 0) <= at]
     returned = [row for row in rows.values() if row.gone_at and row.vmid in listed]
-    store.mark_guests(tx, [row.id for row in lost], gone_at=now)
-    store.mark_guests(tx, [row.id for row in returned], gone_at=None)
+    inventory_store.mark_guests(tx, [row.id for row in lost], gone_at=now)
+    inventory_store.mark_guests(tx, [row.id for row in returned], gone_at=None)
     first = scope.listed_at is None
     undescribed = listed - rows.keys() if first else listed.intersection(scope.undescribed) - rows.keys()
     row = replace(scope, listed_at=at, undescribed=sorted(undescribed))
-    store.put_scope(tx, row, known=True)
-    destroyed = [change.for_guest("guest.destroyed", row) for row in lost]
-    return [*destroyed, *(change.for_guest("guest.created", row) for row in returned)]
+    inventory_store.put_scope(tx, row, known=True)
+    destroyed = [fleet_events.for_guest("guest.destroyed", row) for row in lost]
+    return [*destroyed, *(fleet_events.for_guest("guest.created", row) for row in returned)]
 
 
 def _listed(tx: Tx, context: MergeContext) -> list[Change]:
@@ -310,9 +312,9 @@ def _statuses(tx: Tx, context: MergeContext, view: dict[int, Any], described: Co
             continue
         if usage.status in {"unknown", row.status} or (row.kind, row.node) != (usage.kind, usage.node):
             continue
-        store.mark_guests(tx, [row.id], status=usage.status, state_since=context.now, told_at=context.at)
-        if (kind := change.of_status(row.status, usage.status)) is not None:
-            changes.append(change.for_guest(kind, row))
+        inventory_store.mark_guests(tx, [row.id], status=usage.status, state_since=context.now, told_at=context.at)
+        if (kind := fleet_events.of_status(row.status, usage.status)) is not None:
+            changes.append(fleet_events.for_guest(kind, row))
     return changes
 
 
@@ -340,9 +342,9 @@ def _mark_unknown(tx: Tx, context: MergeContext, view: Mapping[int, Any], nodes:
         if row.reported_by != context.agent.id:
             adopted.append(row.id)
     for since, ids in lost.items():
-        store.mark_guests(tx, ids, unknown_since=since)
-    store.mark_guests(tx, found, unknown_since=None)
-    store.mark_guests(tx, adopted, reported_by=context.agent.id)
+        inventory_store.mark_guests(tx, ids, unknown_since=since)
+    inventory_store.mark_guests(tx, found, unknown_since=None)
+    inventory_store.mark_guests(tx, adopted, reported_by=context.agent.id)
 
 
 def _named(context: MergeContext) -> set[int]:

@@ -10,7 +10,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import interface
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.fleet.store import own_machine_store as store
+from nanny_ops.control.fleet.store import own_machine_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.support import validators
@@ -24,7 +24,7 @@ def guests(tx: Tx, team_id: str, scopes: Collection[str]) -> list[Guest]:
     """Return the control plane's guests in these clusters or standalone nodes."""
     macs = interface.mac_addresses()
     key = "own guests", team_id, *sorted(scopes)
-    named = tx.found(key, lambda: store.guests_naming(tx, team_id, scopes, macs, TAG))
+    named = tx.found(key, lambda: own_machine_store.guests_naming(tx, team_id, scopes, macs, TAG))
     return [guest for guest in named if _is_own(guest, macs)]
 
 

@@ -11,18 +11,15 @@ from typing import Any, NamedTuple
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.agent_service import is_silent
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import reporting_agents_store as reporting_agents
+from nanny_ops.control.agents.store import agent_store, reporting_agents_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.fleet import end_of_life
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet.end_of_life import EndOfLife
-from nanny_ops.control.fleet.store import patch_status_store as store
-from nanny_ops.control.fleet.store import proxmox_store as inventory
-from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
 from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -38,7 +35,7 @@ RESTART_FIELDS, MAX_ITEMS = ("reboot_required", "reboot_why", "services", "kerne
 #: Maximum targets examined for one response.
 MAX_ROWS = 100_000
 NONE_PENDING = Pending(0, 0, 0)
-AnyGuest = inventory.Guest | selection.GuestSummary | selection.ListedGuest
+AnyGuest = proxmox_store.Guest | selection_store.GuestSummary | selection_store.ListedGuest
 #: As released: programs may compare it.
 NEVER = "Nobody has looked yet."
 REVOKED = "The agent that scanned it last, on {}, was revoked; start a dry run with another one."
@@ -75,7 +72,7 @@ class _Lookup:
     def support(self, system: System | None) -> EndOfLife:
         """Return until when a system is supported."""
         if system not in self._ends:
-            self._ends[system] = end_of_life.get_status(system, self.now.date())
+            self._ends[system] = fleet_end_of_life.get_status(system, self.now.date())
         return self._ends[system]
 
 
@@ -93,7 +90,7 @@ class Assessment(NamedTuple):
     def system(self) -> System | None:
         """Return the system whose support counts: Proxmox VE on a node, else what the last check found."""
         found = System(**self.kept.body["system"]) if self.kept.body.get("system") else None
-        return end_of_life.supported_as(found, self.proxmox, self.kept.body.get("kernel_running", ""))
+        return fleet_end_of_life.supported_as(found, self.proxmox, self.kept.body.get("kernel_running", ""))
 
     @property
     def left(self) -> str:
@@ -119,20 +116,20 @@ class Assessment(NamedTuple):
         return {"pending": self.pending, "security": self.security, "restart_required": restart}
 
 
-def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
+def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
     """Store the result of a patch; ``is_complete`` says that all packages of the target were checked."""
-    before = _before(tx, operation)
-    succeeded = operation.outcome in GOOD or operation.outcome == Outcome.CANCELLED
-    problem = "" if succeeded else f"{operation.outcome}: {operation.reason}"[:1000]
-    left = package.describe_left(tx, operation.agent_id, operation.target)
+    before = _before(tx, order)
+    succeeded = order.outcome in GOOD or order.outcome == Outcome.CANCELLED
+    problem = "" if succeeded else f"{order.outcome}: {order.reason}"[:1000]
+    left = package.describe_left(tx, order.agent_id, order.target)
     body = {**before.body, **_report_fields(report), "not_installed": left}
     after = replace(before, tried_at=micros(now), trouble=problem, body=body)
     if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
         after = replace(after, trouble=before.trouble)
     if is_complete:
-        after = replace(after, looked_at=micros(now), operation_id=operation.id, agent_id=operation.agent_id)
-    store.put(tx, after)
-    _emit_restart(tx, operation, before, after, now)
+        after = replace(after, looked_at=micros(now), operation_id=order.id, agent_id=order.agent_id)
+    patch_status_store.put(tx, after)
+    _emit_restart(tx, order, before, after, now)
 
 
 def page(
@@ -142,12 +139,16 @@ def page(
 
     These are hosts with an agent, and guests that are not templates.
     """
-    enrolled, _ = agents.page(tx, person.teams, MAX_ROWS, 0)
+    enrolled, _ = agent_store.page(tx, person.teams, MAX_ROWS, 0)
     hosts = [item for item in enrolled if item.status != "revoked"]
-    guests = selection.listed_guests(tx, person.teams)
+    guests = selection_store.listed_guests(tx, person.teams)
     needs_reports = bool(wanted.support) or wanted.restart is not None
-    kept = store.of_teams(tx, person.teams) if needs_reports else store.without_reports(tx, person.teams)
-    known = _known(tx, kept, store.pending(tx, person.teams), enrolled, now)
+    kept = (
+        patch_status_store.of_teams(tx, person.teams)
+        if needs_reports
+        else patch_status_store.without_reports(tx, person.teams)
+    )
+    known = _known(tx, kept, patch_status_store.pending(tx, person.teams), enrolled, now)
     mute = unreported(tx, guests, now) | {item.id for item in hosts if _has_fallen_silent(item, now)}
     targets: list[Agent | AnyGuest] = [*hosts, *guests]
     assessed = ((_assess(known, _key(item), unknown=item.id in mute), item) for item in targets)
@@ -156,13 +157,13 @@ def page(
     found = sorted((*_severity(*pair), position, pair[1]) for position, pair in enumerate(assessed))
     shown = [item for *_, item in found[offset : offset + limit]]
     if not needs_reports:
-        known = replace(known, upkeep=store.get_many(tx, person.teams, [_key(item) for item in shown]))
-    clusters = inventory.cluster_names(tx, {item.cluster_pk for item in shown if item.cluster_pk})
+        known = replace(known, upkeep=patch_status_store.get_many(tx, person.teams, [_key(item) for item in shown]))
+    clusters = proxmox_store.cluster_names(tx, {item.cluster_pk for item in shown if item.cluster_pk})
     rows = [_row(_assess(known, _key(item), unknown=item.id in mute), item, known, clusters) for item in shown]
     return rows, len(found)
 
 
-def of_guests(tx: Tx, guests: Sequence[inventory.Guest], now: datetime) -> dict[str, dict[str, Any]]:
+def of_guests(tx: Tx, guests: Sequence[proxmox_store.Guest], now: datetime) -> dict[str, dict[str, Any]]:
     """Return the patch status of each guest for lists, by our id."""
     return {
         key: {"upkeep": {"state": found.state, **found.brief, "looked_at": stamp_micros(found.kept.looked_at)}}
@@ -180,8 +181,10 @@ def assess(
     keys = {item.id: _key(item) for item in hosts} | {item.id: _key(item) for item in guests}
     scopes, targets = ({key[part] for key in keys.values()} for part in (0, 1))
     # Clusters share VMIDs, so few names may match many guests; each name is looked up for each agent.
-    pending = store.pending(tx, teams, scopes, targets if len(keys) <= store.MAX_KEYS_PER_QUERY else None)
-    known = _known(tx, store.get_many(tx, teams, keys.values()), pending, hosts, now)
+    pending = patch_status_store.pending(
+        tx, teams, scopes, targets if len(keys) <= patch_status_store.MAX_KEYS_PER_QUERY else None
+    )
+    known = _known(tx, patch_status_store.get_many(tx, teams, keys.values()), pending, hosts, now)
     unknown = {item.id for item in guests if item.id in mute}
     unknown |= {item.id for item in hosts if _has_fallen_silent(item, now)}
     return {name: _assess(known, key, unknown=name in unknown) for name, key in keys.items()}
@@ -193,7 +196,7 @@ def system_names(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> 
     Proxmox VE calls all RHEL derivatives ``centos`` and reports no version for containers; an agent's host has none
     either. If the VMID was reused by a guest that reports another system, the old scan is ignored.
     """
-    kept = store.find(tx, agent.cluster_pk or agent.id, target_key(agent.id, target))
+    kept = patch_status_store.find(tx, agent.cluster_pk or agent.id, target_key(agent.id, target))
     system = System(**kept.body["system"]) if kept and kept.body.get("system") else System()
     same = not named(reported) or script_for([system.id])[0] == script_for(reported)[0]
     return [f"{system.id}:{system.version}", *reported] if system.id and same else list(reported)
@@ -212,30 +215,30 @@ def _known(
     now: datetime,
 ) -> _Lookup:
     scanners = {item.id: item for item in read_before}
-    scanners |= agents.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id} - scanners.keys())
+    scanners |= agent_store.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id} - scanners.keys())
     silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
-    versions = selection.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
+    versions = selection_store.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
     proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
     return _Lookup(kept, pending, scanners, silent, now, micros(now), proxmox)
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
     """Return the guests that no agent reports now."""
-    return reporting_agents.unreported_ids(tx, "guest", guests, micros(now)) | {
+    return reporting_agents_store.unreported_ids(tx, "guest", guests, micros(now)) | {
         item.id for item in guests if item.unknown_since is not None
     }
 
 
-def _before(tx: Tx, operation: Operation) -> Upkeep:
-    scope, target = place(tx, operation)
-    return store.find(tx, scope, target) or Upkeep(scope=scope, target=target, team_id=operation.team_id)
+def _before(tx: Tx, order: StoredOrder) -> Upkeep:
+    scope, target = place(tx, order)
+    return patch_status_store.find(tx, scope, target) or Upkeep(scope=scope, target=target, team_id=order.team_id)
 
 
-def place(tx: Tx, operation: Operation) -> tuple[str, str]:
+def place(tx: Tx, order: StoredOrder) -> tuple[str, str]:
     """Return the key of an operation's target."""
-    agent = agents.find(tx, operation.agent_id)
-    scope = (agent.cluster_pk if agent else None) or operation.agent_id
-    return scope, target_key(operation.agent_id, operation.target)
+    agent = agent_store.find(tx, order.agent_id)
+    scope = (agent.cluster_pk if agent else None) or order.agent_id
+    return scope, target_key(order.agent_id, order.target)
 
 
 def _report_fields(report: PatchReport | None) -> dict[str, Any]:
@@ -249,18 +252,18 @@ def _report_fields(report: PatchReport | None) -> dict[str, Any]:
     return fields if report.system is None else {**fields, "system": asdict(report.system)}
 
 
-def _emit_restart(tx: Tx, operation: Operation, before: Upkeep, after: Upkeep, now: datetime) -> None:
+def _emit_restart(tx: Tx, order: StoredOrder, before: Upkeep, after: Upkeep, now: datetime) -> None:
     """Emit one event when a restart becomes necessary, and one when it no longer is."""
     old, new = before.body.get("reboot_required"), after.body.get("reboot_required")
     if new is None or bool(old) == new:
         return
-    names = inventory.cluster_names(tx, {after.scope})
+    names = proxmox_store.cluster_names(tx, {after.scope})
     cluster_pk = after.scope if names else None
-    where = change.Place(operation.team_id, after.scope, cluster_pk, names.get(after.scope, ""))
-    subject = operation.target.replace(":", "/")
-    detail = {"agent_id": operation.agent_id, "operation_id": operation.id, "why": after.body.get("reboot_why", [])}
-    event = change.Change("restart.needed" if new else "restart.settled", subject, detail=detail)
-    change.emit(tx, where, [event], micros(now))
+    where = fleet_events.Place(order.team_id, after.scope, cluster_pk, names.get(after.scope, ""))
+    subject = order.target.replace(":", "/")
+    detail = {"agent_id": order.agent_id, "operation_id": order.id, "why": after.body.get("reboot_why", [])}
+    event = fleet_events.Change("restart.needed" if new else "restart.settled", subject, detail=detail)
+    fleet_events.emit(tx, where, [event], micros(now))
 
 
 def _has_fallen_silent(agent: Agent, now: datetime) -> bool:

@@ -17,15 +17,14 @@ from typing import Any
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import node_claim
 from nanny_ops.control.agents.agent_service import require_current_team
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.fleet import data_handover, inventory_merge
 from nanny_ops.control.fleet.cluster import identify
 from nanny_ops.control.fleet.data_handover import Machine
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Scope
 from nanny_ops.errors import Conflict, RateLimited
 from nanny_ops.protocol.clock import micros
@@ -67,31 +66,31 @@ def ingest_cluster(
     ):
         raise too_soon
     changes = write_cluster(tx, agent, report, body, at)
-    joined = store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
+    joined = proxmox_store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
     if joined is None:
         return
     join(tx, agent.id, joined.id)
     place = Place(agent.team_id, joined.id, joined.id, report.cluster_name)
     if report.guests is not None:
         changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, at), report.guests, at, at)
-    change.emit(tx, place, changes, at)
+    fleet_events.emit(tx, place, changes, at)
 
 
 def write_cluster(tx: Tx, agent: HostAgent, report: ClusterReport, body: Body, at: int) -> list[Change]:
     """Store a cluster; return its changes."""
-    known = store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
+    known = proxmox_store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
     before = known.body if known is not None else {}
     row = cluster_row(agent, report, {**{name: before[name] for name in WIDE if name in before}, **body}, at, known)
-    store.put(tx, row, known=known is not None)
-    return change.of_quorum(row, known.quorate) if known is not None else []
+    proxmox_store.put(tx, row, known=known is not None)
+    return fleet_events.of_quorum(row, known.quorate) if known is not None else []
 
 
 def cluster_row(
-    agent: HostAgent, report: ClusterReport, body: Body, at: int, known: store.Cluster | None
-) -> store.Cluster:
+    agent: HostAgent, report: ClusterReport, body: Body, at: int, known: proxmox_store.Cluster | None
+) -> proxmox_store.Cluster:
     """Return a cluster's row, which keeps the id of the known one."""
     identity = known.cluster_id if known else report.cluster_id
-    return store.Cluster(
+    return proxmox_store.Cluster(
         id=known.id if known else f"cluster-{uuid.uuid4()}",
         team_id=agent.team_id,
         cluster_id=identity,
@@ -121,7 +120,7 @@ def ingest_node(
     Raises ``too_soon``.
     """
     at = _begin(tx, agent, now)
-    cluster_pk = store.cluster_of(tx, agent.id)
+    cluster_pk = proxmox_store.cluster_of(tx, agent.id)
     if cluster_pk is None:
         own = Machine(report.name, report.ip, data_handover.authority(body))
         holders = partial(node_claim.holders_alone, tx, agent.id, agent.team_id, own)
@@ -133,12 +132,12 @@ def ingest_node(
     else:
         _require_admitted(tx, agent)
     scope = cluster_pk or agent.id
-    known = store.known_node(tx, scope, report.name)
+    known = proxmox_store.known_node(tx, scope, report.name)
     listed = report.guests if cluster_pk is None else None
     if too_soon is not None and known is not None and not _has_list_changed(tx, known.body, body, scope, listed):
         raise too_soon
     same = known is not None and bool(known.online) == bool(report.online)
-    node = store.Node(
+    node = proxmox_store.Node(
         id=known.id if known else f"node-{uuid.uuid4()}",
         team_id=agent.team_id,
         scope=scope,
@@ -153,12 +152,14 @@ def ingest_node(
         updated_at=at,
         state_since=None if known is None else known.state_since if same else at,
     )
-    store.put(tx, node, known=known is not None)
+    proxmox_store.put(tx, node, known=known is not None)
     place = _place(tx, agent, cluster_pk)
-    changes = [] if known is None or same else [change.of_node("node.online" if node.online else "node.offline", node)]
+    changes = (
+        [] if known is None or same else [fleet_events.of_node("node.online" if node.online else "node.offline", node)]
+    )
     if listed is not None:
         changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, at), listed, at, at)
-    change.emit(tx, place, changes, at)
+    fleet_events.emit(tx, place, changes, at)
 
 
 def ingest_guest(
@@ -176,25 +177,25 @@ def ingest_guest(
     """
     at = _begin(tx, agent, now)
     _require_admitted(tx, agent)
-    place = _place(tx, agent, store.cluster_of(tx, agent.id))
-    known = store.known_guest(tx, place.scope, report.vmid)
+    place = _place(tx, agent, proxmox_store.cluster_of(tx, agent.id))
+    known = proxmox_store.known_guest(tx, place.scope, report.vmid)
     fresh = inventory_merge.guest_row(place, agent, report, body, at, at, known)
     unchanged = known is not None and (known.kind, known.body, known.gone_at) == (fresh.kind, body, None)
     if too_soon is not None and unchanged:
         raise too_soon
-    store.put(tx, fresh, known=known is not None)
+    proxmox_store.put(tx, fresh, known=known is not None)
     if observe is not None and isinstance(report, LxcReport):
         observe(tx, Uptimes(place.scope, [report], [], at, at))
     before = known.body if known is not None else {}
-    scope = inventory.scope(tx, place.scope)
-    change.emit(tx, place, inventory_merge.of_guest(scope, known, fresh, before, body), at)
+    scope = inventory_store.scope(tx, place.scope)
+    fleet_events.emit(tx, place, inventory_merge.of_guest(scope, known, fresh, before, body), at)
 
 
 def _begin(tx: Tx, agent: HostAgent, now: datetime) -> int:
-    store.lock(tx)
+    proxmox_store.lock(tx)
     require_current_team(tx, agent)
     at = micros(now)
-    tx.execute(agents.SEEN, {"agent": agent.id, "seen": at})
+    tx.execute(agent_store.SEEN, {"agent": agent.id, "seen": at})
     return at
 
 
@@ -204,23 +205,23 @@ def _require_admitted(tx: Tx, agent: HostAgent) -> None:
 
 
 def _place(tx: Tx, agent: HostAgent, cluster_pk: str | None) -> Place:
-    name = inventory.cluster_name(tx, cluster_pk) if cluster_pk else ""
+    name = inventory_store.cluster_name(tx, cluster_pk) if cluster_pk else ""
     return Place(agent.team_id, cluster_pk or agent.id, cluster_pk, name)
 
 
 def _scope(tx: Tx, place: Place, at: int) -> Scope:
     """Return the row of a scope, created if missing."""
-    known = inventory.scope(tx, place.scope)
+    known = inventory_store.scope(tx, place.scope)
     if known is None:
         known = Scope(place.scope, place.team_id, created_at=at)
-        inventory.put_scope(tx, known, known=False)
+        inventory_store.put_scope(tx, known, known=False)
     return known
 
 
 def _has_list_changed(tx: Tx, stored: Body, body: Body, scope: str, listed: list[int] | None) -> bool:
     if stored != _without_guests(body):
         return True
-    return listed is not None and any(store.diff_guest_list(tx, scope, listed))
+    return listed is not None and any(proxmox_store.diff_guest_list(tx, scope, listed))
 
 
 def _without_guests(body: Body) -> Body:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.protocol.example_address import WHY, is_example
 
@@ -57,8 +57,8 @@ class Places:
 
 def places(tx: Tx, teams: Collection[str], reporters: Mapping[tuple[str, str], str] | None = None) -> Places:
     """Return the addresses of the nodes of these teams; ``reporters`` is from selection.reporting, if known."""
-    reporters = selection.reporting(tx, teams) if reporters is None else reporters
-    return Places(selection.node_addresses(tx, teams), {agent: place for place, agent in reporters.items()})
+    reporters = selection_store.reporting(tx, teams) if reporters is None else reporters
+    return Places(selection_store.node_addresses(tx, teams), {agent: place for place, agent in reporters.items()})
 
 
 def reach(addresses: Iterable[str]) -> Reach:

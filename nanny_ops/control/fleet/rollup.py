@@ -12,7 +12,7 @@ from datetime import datetime
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import series
 from nanny_ops.control.fleet.series import NAN, Series
-from nanny_ops.control.fleet.store import usage_store as store
+from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.control.fleet.store.usage_store import HOUR, Day, Progress, Raw
 from nanny_ops.control.fleet.usage import COLUMNS, COUNTERS
 from nanny_ops.control.fleet.usage_summary import summarize
@@ -38,16 +38,16 @@ Point = tuple[int, Mapping[str, float | None]]
 
 def due(tx: Tx, now: datetime) -> Progress | None:
     """Return the next scope and hour to roll up, or None."""
-    return store.due(tx, micros(now) - GRACE)
+    return usage_store.due(tx, micros(now) - GRACE)
 
 
 def compute(tx: Tx, progress: Progress) -> list[Day]:
     """Return the days that one hour changes."""
     start, teams = progress.done_until, (progress.team_id,)
-    raw = store.between(tx, progress.scope, teams, start - MAX_GAP, start + HOUR, READINGS)
+    raw = usage_store.between(tx, progress.scope, teams, start - MAX_GAP, start + HOUR, READINGS)
     points = by_object(raw)
     day = start // DAY
-    stored = store.days(tx, progress.scope, teams, day) if points else {}
+    stored = usage_store.days(tx, progress.scope, teams, day) if points else {}
     rows = []
     for key, point in points.items():
         fresh = dict(slots(point, start, start + HOUR))
@@ -61,7 +61,7 @@ def compute(tx: Tx, progress: Progress) -> list[Day]:
 def next_hour(tx: Tx, progress: Progress, now: datetime) -> int:
     """Return where to continue, skipping hours without readings."""
     after = progress.done_until + HOUR
-    reading = store.next_reading(tx, progress.scope, after)
+    reading = usage_store.next_reading(tx, progress.scope, after)
     last = micros(now) - GRACE
     last -= last % HOUR
     return max(after, min(last, last if reading is None else reading - reading % HOUR))

@@ -5,13 +5,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
-from nanny_ops.control.fleet.store import proxmox_store as inventory
-from nanny_ops.control.fleet.store import selection_store as store
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.support.validators import tags
@@ -130,9 +127,11 @@ def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) 
 
 def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
     """Prefetch, with a few queries, the data that the orders of all targets need."""
-    store.get_guests(tx, [(target.guest.scope, target.guest.vmid) for target in targets if target.guest is not None])
-    upkeep.get_many(tx, [team_id], {target.place for target in targets})
-    policies.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
+    selection_store.get_guests(
+        tx, [(target.guest.scope, target.guest.vmid) for target in targets if target.guest is not None]
+    )
+    patch_status_store.get_many(tx, [team_id], {target.place for target in targets})
+    policy_store.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
 
 
 def skipped(candidate: Candidate, cause: SkipReason, reason: str) -> Skipped:
@@ -147,20 +146,20 @@ def is_empty(select: Select) -> bool:
 
 def _candidates(tx: Tx, teams: Collection[str], *requested: Select) -> Iterator[Candidate]:
     """Yield all hosts, and the guests that may match the first selection; updates and systems only if needed."""
-    found, _ = agents.page(tx, teams, MAX_ROWS, 0)
+    found, _ = agent_store.page(tx, teams, MAX_ROWS, 0)
     by_id = {agent.id: agent for agent in found if agent.status != "revoked"}
-    reporters = {place: by_id[agent] for place, agent in store.reporting(tx, teams).items() if agent in by_id}
+    reporters = {place: by_id[agent] for place, agent in selection_store.reporting(tx, teams).items() if agent in by_id}
     homes = {agent.id: node for (_, node), agent in reporters.items()}
     known = _Lookup(
-        clusters=inventory.names(tx, teams, "cluster"),
-        pending=store.pending(tx, teams) if any(item.updates for item in requested) else {},
-        systems=store.systems(tx, teams) if any(item.os for item in requested) else {},
+        clusters=proxmox_store.names(tx, teams, "cluster"),
+        pending=selection_store.pending(tx, teams) if any(item.updates for item in requested) else {},
+        systems=selection_store.systems(tx, teams) if any(item.os for item in requested) else {},
     )
     for agent in by_id.values():
         yield _host(agent, homes.get(agent.id, agent.hostname), known)
     first = requested[0] if requested else Select()
     vmids = [] if first.ranges else first.vmids
-    guests = _narrow(store.guest_summaries(tx, teams, gone=True, vmids=vmids, tags=first.tags), first)
+    guests = _narrow(selection_store.guest_summaries(tx, teams, gone=True, vmids=vmids, tags=first.tags), first)
     for guest in sorted(guests, key=lambda candidate: (candidate.scope, candidate.node, candidate.vmid)):
         agent_ = reporters.get((guest.scope, guest.node))
         if agent_ is None and guest.reported_by not in homes:  # an agent that reports single guests is on their node

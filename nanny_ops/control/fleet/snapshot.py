@@ -13,13 +13,12 @@ from typing import Any
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import Place
-from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.snapshot_status import LAG, LastReadings, Presence
-from nanny_ops.control.fleet.store import proxmox_store as inventory
-from nanny_ops.control.fleet.store import snapshot_store as store
+from nanny_ops.control.fleet.store import proxmox_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.fleet.usage import guest_key
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol import snapshot as protocol
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
@@ -50,23 +49,23 @@ class Reading:
     at: int
 
 
-def remember(tx: Tx, operation: Operation, report: PatchReport | None, now: datetime) -> None:
+def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
     """Record the snapshots and backups that an operation created and removed; idempotent."""
-    if report is None or operation.vmid is None:
+    if report is None or order.vmid is None:
         return
-    scope, target = upkeep.place(tx, operation)
+    scope, target = patch_status.place(tx, order)
     protection = report.protection
     if protection is not None and protection.name and (protection.ours or protection.kind == "snapshot"):
-        _keep(tx, operation, scope, target, protection, now, rolled_back=bool(report.rolled_back))
+        _keep(tx, order, scope, target, protection, now, rolled_back=bool(report.rolled_back))
     for name in report.removed:
-        known = store.named(tx, scope, operation.vmid, "snapshot", name)
+        known = snapshot_store.named(tx, scope, order.vmid, "snapshot", name)
         if known is not None and known.state in EXISTING_STATES:
-            mark(tx, known, "removed", micros(now), removed_by=operation.id, reason="")
+            mark(tx, known, "removed", micros(now), removed_by=order.id, reason="")
 
 
 def mark(tx: Tx, row: Snapshot, state: str, at: int, **more: Any) -> None:
     """Set the state of a snapshot or backup."""
-    store.put(tx, replace(row, state=state, state_at=at, **more), known=True)
+    snapshot_store.put(tx, replace(row, state=state, state_at=at, **more), known=True)
 
 
 def readings(
@@ -84,7 +83,7 @@ def readings(
 
 def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], now: int) -> None:
     """Compare the stored snapshots and backups of some guests with the lists of Proxmox VE, and update their states."""
-    known = store.of_guests(tx, place.scope, {item.vmid for item in read})
+    known = snapshot_store.of_guests(tx, place.scope, {item.vmid for item in read})
     for item in read:
         rows = {row.name: row for row in known if row.vmid == item.vmid and row.kind == "snapshot"}
         for row in rows.values():
@@ -95,16 +94,16 @@ def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], no
 
 
 def page(
-    tx: Tx, person: Person, wanted: store.Filter, limit: int, offset: int, now: datetime
+    tx: Tx, person: Person, wanted: snapshot_store.Filter, limit: int, offset: int, now: datetime
 ) -> tuple[list[SnapshotRow], int]:
     """Return a page for a person's teams, newest first, and the total number."""
-    found, total = store.page(tx, person.teams, wanted, limit, offset)
+    found, total = snapshot_store.page(tx, person.teams, wanted, limit, offset)
     return to_responses(tx, found, now), total
 
 
 def show(tx: Tx, person: Person, key: str, now: datetime) -> SnapshotRow:
     """Return a snapshot or backup of a person's teams. Raises NotFound."""
-    found = store.find(tx, key, person.teams)
+    found = snapshot_store.find(tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no snapshot '{key[:64]}'.")
     return to_responses(tx, [found], now)[0]
@@ -112,9 +111,9 @@ def show(tx: Tx, person: Person, key: str, now: datetime) -> SnapshotRow:
 
 def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[SnapshotRow]:
     """Return rows as the API shows them."""
-    guests, readings = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
-    clusters = inventory.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
-    busy = store.in_use(tx, rows, micros(now))
+    guests, readings = snapshot_store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
+    clusters = proxmox_store.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
+    busy = snapshot_store.in_use(tx, rows, micros(now))
     found = []
     for row in rows:
         guest = guests.get((row.scope, row.vmid))
@@ -124,7 +123,7 @@ def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapsh
 
 def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]:
     """Mark rows as gone if the inventory proves it; return the others."""
-    guests, readings = store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
+    guests, readings = snapshot_store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     left = []
     for row in rows:
         if readings.get_presence(row, guests.get((row.scope, row.vmid))).exists is False:
@@ -135,45 +134,45 @@ def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]
 
 
 def _keep(
-    tx: Tx, operation: Operation, scope: str, target: str, protection: Protection, now: datetime, *, rolled_back: bool
+    tx: Tx, order: StoredOrder, scope: str, target: str, protection: Protection, now: datetime, *, rolled_back: bool
 ) -> None:
     kind = "backup" if protection.kind == "backup" else "snapshot"
-    name, vmid = plain(protection.name)[:512], operation.vmid or 0
-    known = store.named(tx, scope, vmid, kind, name)
+    name, vmid = plain(protection.name)[:512], order.vmid or 0
+    known = snapshot_store.named(tx, scope, vmid, kind, name)
     state = "kept" if protection.kind != "none" else "made"
     state = "removed" if not protection.kept else "rolled_back" if rolled_back else state
     made_at = _micros(protection.made_at) or (known.made_at if known else None)
     row = Snapshot(
         id=known.id if known else f"snapshot-{uuid.uuid4()}",
-        team_id=operation.team_id,
+        team_id=order.team_id,
         scope=scope,
         target=target,
         vmid=vmid,
         kind=kind,
         name=name,
         storage=plain(protection.storage),
-        agent_id=operation.agent_id,
-        operation_id=operation.id,
+        agent_id=order.agent_id,
+        operation_id=order.id,
         upid=plain(protection.upid),
         state=state,
         state_at=micros(now),
         reason=plain(protection.why_not),
-        removed_by=operation.id if state == "removed" else None,
+        removed_by=order.id if state == "removed" else None,
         created_at=known.created_at if known else micros(now),
         made_at=made_at,
         seen_at=known.seen_at if known else None,
-        expires_at=_expiry(operation, made_at) if kind == "snapshot" and state == "kept" else None,
+        expires_at=_expiry(order, made_at) if kind == "snapshot" and state == "kept" else None,
     )
     if known is not None and known.state not in EXISTING_STATES:  # its state is already known
         row = replace(row, state=known.state, state_at=known.state_at, reason=known.reason, removed_by=known.removed_by)
-    store.put(tx, row, known=known is not None)
+    snapshot_store.put(tx, row, known=known is not None)
 
 
-def _expiry(operation: Operation, made_at: int | None) -> int | None:
+def _expiry(order: StoredOrder, made_at: int | None) -> int | None:
     """Return when a snapshot expires; None unless its order was successful, since users then decide about it."""
-    if operation.outcome not in GOOD or made_at is None:
+    if order.outcome not in GOOD or made_at is None:
         return None
-    hours = operation.request.get("snapshot_max_age_hours")
+    hours = order.request.get("snapshot_max_age_hours")
     return made_at + (SNAPSHOT_HOURS if hours is None else int(hours)) * HOUR
 
 
@@ -191,13 +190,13 @@ def _compare(tx: Tx, row: Snapshot, read: Reading, now: int) -> None:
             seen, state="kept" if row.operation_id else "foreign", state_at=now, reason=reason, removed_by=None
         )
     if seen != row:
-        store.put(tx, seen, known=True)
+        snapshot_store.put(tx, seen, known=True)
 
 
 def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now: int) -> None:
     """Record a snapshot that no order has reported; its description may name the order that made it."""
     made_by = protocol.maker_of(listed.description)
-    creator = store.find_creating_patch(tx, made_by, place.team_id, read.vmid) if made_by else None
+    creator = snapshot_store.find_creating_patch(tx, made_by, place.team_id, read.vmid) if made_by else None
     state, reason = (
         "foreign",
         "Its name has the prefix of nanny-ops, but no known order made it; it is never removed automatically.",
@@ -222,7 +221,7 @@ def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now:
         made_at=listed.at * SECOND or None,
         seen_at=read.at,
     )
-    store.put(tx, row, known=False)
+    snapshot_store.put(tx, row, known=False)
 
 
 def _shown(row: Snapshot, guest: Any, presence: Presence, clusters: Mapping[str, str], *, in_use: bool) -> SnapshotRow:

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import snapshot_store as store
+from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.fleet.usage import guest_key
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -39,7 +39,9 @@ class LastReadings:
     @classmethod
     def of(cls, tx: Tx, scopes: Collection[str], now: datetime) -> "LastReadings":
         """Load the readings of these scopes."""
-        return cls({kind: store.section_facts(tx, scopes, section) for kind, section in SECTIONS.items()}, micros(now))
+        return cls(
+            {kind: snapshot_store.section_facts(tx, scopes, section) for kind, section in SECTIONS.items()}, micros(now)
+        )
 
     def get_presence(self, row: Snapshot, guest: Any) -> Presence:
         """Return whether a snapshot or backup exists; ``guest`` is its guest's row, None if never reported."""

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet.store import storage_store as store
+from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.protocol.inventory import StorageReport
 
@@ -17,7 +17,7 @@ FULL, NO_LONGER_FULL = 0.90, 0.85
 
 def ingest(tx: Tx, place: Place, reports: Iterable[StorageReport], agent_id: str, at: int) -> list[Change]:
     """Store reported storages; return the changes. A new storage is no change."""
-    known = store.of_scope(tx, place.scope)
+    known = storage_store.of_scope(tx, place.scope)
     now = dict(known)
     changes: list[Change] = []
     for report in reports:
@@ -28,15 +28,15 @@ def ingest(tx: Tx, place: Place, reports: Iterable[StorageReport], agent_id: str
             changes.append(_change(new))
             now |= _copy_shared_usage(now, new)
     fresh = [row for key, row in now.items() if key not in known]
-    store.put(tx, fresh, [row for key, row in now.items() if key in known and row != known[key]])
+    storage_store.put(tx, fresh, [row for key, row in now.items() if key in known and row != known[key]])
     return changes
 
 
 def drop_removed(tx: Tx, place: Place, reports: Iterable[StorageReport], nodes: Collection[str]) -> None:
     """Apply a complete list of the storages on some nodes: delete the others."""
     listed = {(report.node, report.storage) for report in reports}
-    rows = store.of_scope(tx, place.scope)
-    store.drop(tx, [row.id for key, row in rows.items() if row.node in nodes and key not in listed])
+    rows = storage_store.of_scope(tx, place.scope)
+    storage_store.drop(tx, [row.id for key, row in rows.items() if row.node in nodes and key not in listed])
 
 
 def _copy_shared_usage(rows: Rows, like: Storage) -> Rows:

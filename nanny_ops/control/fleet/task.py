@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet.store import task_store as store
+from nanny_ops.control.fleet.store import task_store
 from nanny_ops.control.fleet.store.task_store import Task
 from nanny_ops.protocol.inventory import TaskReport
 
@@ -27,9 +27,9 @@ def ingest(
     recent = {report.upid: report for report in reports if report.start * SECOND >= keep_since}
     if not recent:
         return []
-    existing = store.known(tx, place.scope, recent.keys())
+    existing = task_store.known(tx, place.scope, recent.keys())
     rows = [_row(place, report, agent_id, at) for upid, report in recent.items() if upid not in existing]
-    store.add(tx, rows)
+    task_store.add(tx, rows)
     return [_failed(row) for row in rows if row.kind in BACKUPS and (row.ended_at or row.started_at) >= known_since]
 
 

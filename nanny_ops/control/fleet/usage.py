@@ -7,7 +7,7 @@ from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import series
-from nanny_ops.control.fleet.store import usage_store as store
+from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.protocol.inventory import GuestUsage, InventoryReport, NodeUsage
 
 #: Columns of guests and nodes, and partly of storages.
@@ -41,7 +41,7 @@ def hours(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> b
 def keep(tx: Tx, team_id: str, scope: str, agent_id: str, at: int, body: bytes) -> None:
     """Store one reading; a repeated one is stored once. Its hour will be rolled up again."""
     part = zlib.crc32(body)
-    store.add(tx, store.Raw(scope=scope, at=at, agent_id=agent_id, part=part, team_id=team_id, body=body))
+    usage_store.add(tx, usage_store.Raw(scope=scope, at=at, agent_id=agent_id, part=part, team_id=team_id, body=body))
 
 
 def latest(*parts: bytes | None) -> bytes | None:

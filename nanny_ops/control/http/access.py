@@ -4,7 +4,8 @@ from typing import Annotated
 
 from fastapi import Depends, Query, Request
 
-from nanny_ops.control.accounts import identity, tickets
+from nanny_ops.control.accounts import identity as account_identity
+from nanny_ops.control.accounts import tickets
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.address import VERSION_PREFIX
@@ -77,7 +78,7 @@ async def _anonymous(request: Request) -> None:
         return
     if request.headers.get("origin") not in control.settings.origins:
         browser.check_origin(request)
-    user = await control.database.write(lambda tx: identity.anonymous(tx, control.clock()))
+    user = await control.database.write(lambda tx: account_identity.anonymous(tx, control.clock()))
     request.state.token = control.sessions.keyring.access_token(user.id, "user", control.clock())
 
 

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Collection
 from functools import partial
 from typing import TypeVar
 
-from nanny_ops.control.agents import query as service
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.state import State
 from nanny_ops.errors import Conflict
@@ -46,7 +46,7 @@ async def _run(
     finish: Callable[[Tx, Collection[str]], None],
 ) -> T:
     def attempt(tx: Tx, *, final: bool) -> T:
-        with service.recording() as noted:
+        with query_service.recording() as noted:
             try:
                 found = step(tx)
             except Conflict:
@@ -72,13 +72,13 @@ def _request_rights_check(control: State, tx: Tx, ordered: Collection[str]) -> N
     for agent_id in due:
         control.rights_requests.add(agent_id, now.timestamp(), now.timestamp())
     if due:
-        service.request_rights_check(tx, due, now)
+        query_service.request_rights_check(tx, due, now)
 
 
 async def _await_policies(control: State, reported_at: dict[str, int]) -> None:
     """Ask agents for their policies and wait until all have answered or the timeout expires."""
-    await control.database.write(lambda tx: service.ask(tx, reported_at, "policy", control.clock()))
+    await control.database.write(lambda tx: query_service.ask(tx, reported_at, "policy", control.clock()))
     left, until = set(reported_at), asyncio.get_running_loop().time() + TIMEOUT
     while left and asyncio.get_running_loop().time() < until:
         await asyncio.sleep(POLL_INTERVAL)
-        left = await control.database.read(lambda tx: service.unanswered(tx, reported_at))
+        left = await control.database.read(lambda tx: query_service.unanswered(tx, reported_at))

@@ -60,9 +60,9 @@ def complete(document: dict[str, Any]) -> dict[str, Any]:
     parts["securitySchemes"] = {"bearer": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}}
     parts.setdefault("schemas", {}).update({"FlatError": _flat_schema(), "NestedError": _nested_schema()})
     for path, operations in document["paths"].items():
-        for method, operation in operations.items():
-            _secure(path, method, operation)
-            _refuse(path, operation)
+        for method, order in operations.items():
+            _secure(path, method, order)
+            _refuse(path, order)
     text = json.dumps(document)
     for name in [name for name in parts["schemas"] if f'/schemas/{name}"' not in text]:
         del parts["schemas"][name]  # FastAPI's own errors, and responses that a route describes itself
@@ -84,50 +84,50 @@ def _named(document: dict[str, Any]) -> dict[str, Any]:
     return named
 
 
-def _secure(path: str, method: str, operation: Operation) -> None:
+def _secure(path: str, method: str, order: Operation) -> None:
     if path in PUBLIC and path != "/api/auth":
         return
     bearer: list[dict[str, list[str]]] = [{"bearer": []}]
-    operation["security"] = [{}, *bearer] if (method, path) in OPTIONAL or path == "/api/auth" else bearer
+    order["security"] = [{}, *bearer] if (method, path) in OPTIONAL or path == "/api/auth" else bearer
 
 
-def _refuse(path: str, operation: Operation) -> None:
-    responses = operation["responses"]
+def _refuse(path: str, order: Operation) -> None:
+    responses = order["responses"]
     flat = FLAT.keys() <= responses.keys()
     for name in FLAT:  # each error is listed by its status
         responses.pop(name, None)
     if flat or path in PUBLIC - SIGN_IN:
         responses.pop("422", None)
-    for status in sorted(_statuses(path, operation, flat=flat)):
+    for status in sorted(_statuses(path, order, flat=flat)):
         responses.setdefault(str(status), {"description": MEANINGS[status][2]})
     for status, response in responses.items():
         if status >= "400" and int(status) in MEANINGS | {409: ()}:
             response["content"] = {
                 "application/json": {
-                    "schema": _reference(operation, flat),
+                    "schema": _reference(order, flat),
                     "examples": _examples(int(status), flat=flat),
                 }
             }
 
 
-def _statuses(path: str, operation: Operation, *, flat: bool) -> set[int]:
+def _statuses(path: str, order: Operation, *, flat: bool) -> set[int]:
     found = {503}
-    if "security" in operation:
+    if "security" in order:
         found |= {401, 403, 429}
     if "{" in path:
         found.add(404)
-    if "requestBody" in operation:
+    if "requestBody" in order:
         found |= {400, 413, 429} | (set() if flat else {422})
-    elif operation.get("parameters"):
+    elif order.get("parameters"):
         found |= {400} if flat else {400, 422}  # 400 for text that no database stores
     return found
 
 
-def _reference(operation: Operation, flat: bool) -> dict[str, Any]:
+def _reference(order: Operation, flat: bool) -> dict[str, Any]:
     schema = {"$ref": f"#/components/schemas/{'Flat' if flat else 'Nested'}Error"}
     # An agent that calls an operator's route, or the reverse, gets errors in its own format.
     other = {"$ref": f"#/components/schemas/{'Nested' if flat else 'Flat'}Error"}
-    return {"anyOf": [schema, other]} if operation.get("security") else schema
+    return {"anyOf": [schema, other]} if order.get("security") else schema
 
 
 def _examples(status: int, *, flat: bool) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from nanny_ops.control.accounts.principal import TEAM_HEADER, HostAgent, Person,
 from nanny_ops.control.accounts.sessions import Sessions
 from nanny_ops.control.agents.duplicate import Replacements
 from nanny_ops.control.agents.metrics import Readings
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.audit_actor import CALLER
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.bus import Bus
@@ -115,7 +115,7 @@ def state_of(request: Request) -> State:
 
 async def set_dialect(control: State, agent_id: str, dialect: Dialect) -> None:
     """Store which dialect an agent uses from now on."""
-    await control.database.write(lambda tx: agents.change(tx, agent_id, dialect=dialect))
+    await control.database.write(lambda tx: agent_store.change(tx, agent_id, dialect=dialect))
     control.sessions.forget(agent_id)
 
 

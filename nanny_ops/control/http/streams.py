@@ -17,9 +17,9 @@ from nanny_ops.control.agents.query import TOPIC as QUESTIONS
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.grouped_read import GroupedRead
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
-from nanny_ops.control.orders import replay as realtime
+from nanny_ops.control.orders import replay
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.realtime import HEARTBEAT, RETRY_MS, Gap
 
@@ -93,7 +93,7 @@ class Streams:
         """Start without streams."""
         self._database = database
         self._bus = bus
-        self.replays = GroupedRead(database, realtime.missed)
+        self.replays = GroupedRead(database, replay.missed)
         self.poll_interval = POLL_INTERVAL
         self._by_client: dict[str, Stream] = {}
         self._by_subject: dict[str, set[Stream]] = {}
@@ -111,7 +111,7 @@ class Streams:
 
     async def start(self) -> None:
         """Begin to follow the log from its present end."""
-        self._seq = await self._database.read(events.last_seq)
+        self._seq = await self._database.read(event_store.last_seq)
         stop = self._bus.listen(self._more.set)
         self._tasks = [asyncio.create_task(self._follow()), asyncio.create_task(self._beat())]
         self._tasks[0].add_done_callback(lambda _task: stop())
@@ -233,7 +233,7 @@ class Streams:
         if not self._readers:
             self._order_seq = None
         elif self._order_seq is None:
-            self._order_seq = await self._database.read(events.last_order_seq)
+            self._order_seq = await self._database.read(event_store.last_order_seq)
             self._wake_readers(*self._by_subject)
         more = True
         while more:  # whatever is committed after this read wakes the follower once more
@@ -247,8 +247,8 @@ class Streams:
             more = BATCH in (len(found), len(changed))
 
     def _read_logs(self, tx: Tx) -> tuple[list[Event], list[tuple[int, str, str | None]]]:
-        changed = [] if self._order_seq is None else events.changed_orders(tx, self._order_seq, BATCH)
-        return events.after(tx, self._seq, BATCH), changed
+        changed = [] if self._order_seq is None else event_store.changed_orders(tx, self._order_seq, BATCH)
+        return event_store.after(tx, self._seq, BATCH), changed
 
     def _wake_readers(self, *keys: str | None) -> None:
         for key in filter(None, keys):

@@ -9,16 +9,14 @@ from msgspec import convert, to_builtins
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.llm.answer import MODEL_RULE
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_kind
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import lifecycle, order_kind, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.catalogue import Catalogue, require_ansible
@@ -58,9 +56,9 @@ class Approvals:
 
     def approve(self, tx: Tx, person: Person, investigation_id: str, number: int, now: datetime) -> ProposedAction:
         """Start the check of an action, unless it is under way or ordered. Raises NotFound, Forbidden, Conflict."""
-        source = investigation.get(tx, person, investigation_id)
+        source = investigation_kind.get(tx, person, investigation_id)
         person.require(source.team_id, "operator", "patch")
-        actions = investigation.KIND.to_detail(tx, source, now).actions
+        actions = investigation_kind.KIND.to_detail(tx, source, now).actions
         if not 1 <= number <= len(actions):
             raise NotFound(f"There is no action {number}; this investigation proposes {len(actions) or 'none'}.")
         action = actions[number - 1]
@@ -73,18 +71,18 @@ class Approvals:
             self._draft_action(tx, person, source, action, now)
         check = self._draft(tx, person, source, "investigation", source.request, now)
         link = {"approval": {"investigation_id": source.id, "number": number}, "rules_only": action.rule != MODEL_RULE}
-        operations.create(tx, replace(check, request={**check.request, **link}))
+        lifecycle.create(tx, replace(check, request={**check.request, **link}))
         detail = {"proposed": action.action, "argument": action.argument, "check": check.id}
         audit.note(tx, "investigation.approve", source.id, now, source.team_id, **detail)
         return _save(tx, source, replace(action, state="checking", check_id=check.id, reason=""))
 
-    def complete(self, tx: Tx, check: Operation, diagnosis: Diagnosis, now: datetime) -> None:
+    def complete(self, tx: Tx, check: StoredOrder, diagnosis: Diagnosis, now: datetime) -> None:
         """Order or drop the action that a completed investigation was to check, if any."""
         link = check.request.get("approval")
-        source = store.get(tx, link["investigation_id"], "investigation", [check.team_id]) if link else None
+        source = order_store.get(tx, link["investigation_id"], "investigation", [check.team_id]) if link else None
         if link is None or source is None:
             return
-        action = investigation.KIND.to_response(source).actions[link["number"] - 1]
+        action = investigation_kind.KIND.to_response(source).actions[link["number"] - 1]
         try:
             _require_confirmed(action, diagnosis)
             order_id = self._place(tx, _approver(tx, check), source, action, now)
@@ -93,17 +91,17 @@ class Approvals:
         else:
             _save(tx, source, replace(action, state="ordered", order_id=order_id))
 
-    def _place(self, tx: Tx, person: Person, source: Operation, action: ProposedAction, now: datetime) -> str:
+    def _place(self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime) -> str:
         if action.action != "playbook":
-            return operations.create(tx, self._draft_action(tx, person, source, action, now)).id
+            return lifecycle.create(tx, self._draft_action(tx, person, source, action, now)).id
         request = self._playbook_request(tx, person, source, action)
         entry = self.playbooks.find(request.playbook)
         digest = self.playbooks.digest(entry, request.vars)
         return playbook_run.place(tx, person, request, entry, digest, self.folders.home, self.settings, now)[0].id
 
     def _draft_action(
-        self, tx: Tx, person: Person, source: Operation, action: ProposedAction, now: datetime
-    ) -> Operation:
+        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime
+    ) -> StoredOrder:
         orders: dict[str, tuple[Kind, dict[str, Any]]] = {
             "patch": ("patch", {"mode": "apply"}),
             "reboot": ("reboot", {"reason": f"Proposed by {source.id}"}),
@@ -112,24 +110,26 @@ class Approvals:
         return self._draft(tx, person, source, *orders[action.action], now)
 
     def _draft(
-        self, tx: Tx, person: Person, source: Operation, kind: Kind, fields: dict[str, Any], now: datetime
-    ) -> Operation:
+        self, tx: Tx, person: Person, source: StoredOrder, kind: Kind, fields: dict[str, Any], now: datetime
+    ) -> StoredOrder:
         """Return an order for the target of an investigation, not yet stored."""
         handler = order_kind.find(kind)
         vmid = source.target.replace(":", "-") if source.vmid else ""
         address = {"agent_id": source.agent_id, "vmid": vmid, "expires_at": stamp(now + LIFETIME)}
         request = handler.apply_settings(convert({**fields, **address}, handler.request), self.settings)
-        return order.draft(tx, person, kind, order.get_agent(tx, person, source.agent_id), request, now)
+        return order_service.draft(tx, person, kind, order_service.get_agent(tx, person, source.agent_id), request, now)
 
     def _playbook_request(
-        self, tx: Tx, person: Person, source: Operation, action: ProposedAction
+        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction
     ) -> PlaybookRunRequest:
         person.require(source.team_id, "admin")
         require_ansible()
         self.playbooks.find(action.argument)
         variable, value = "nanny_agent_id", source.agent_id
         if source.vmid is not None:
-            guest = proxmox.known_guest(tx, proxmox.cluster_of(tx, source.agent_id) or source.agent_id, source.vmid)
+            guest = proxmox_store.known_guest(
+                tx, proxmox_store.cluster_of(tx, source.agent_id) or source.agent_id, source.vmid
+            )
             variable, value = "nanny_guest_id", guest.id if guest else ""
         hosts = playbook_inventory.build(tx, source.team_id).hosts
         limit = [name for name, variables in hosts.items() if variables.get(variable) == value]
@@ -148,15 +148,15 @@ def _require_confirmed(action: ProposedAction, diagnosis: Diagnosis) -> None:
         raise Conflict(NOT_CONFIRMED)
 
 
-def _approver(tx: Tx, check: Operation) -> Person:
-    user = users.get(tx, check.created_by)
+def _approver(tx: Tx, check: StoredOrder) -> Person:
+    user = user_store.get(tx, check.created_by)
     if user is None or user.disabled:
         raise Forbidden("The account that approved this action is disabled or deleted.")
     return as_person(tx, user)
 
 
-def _save(tx: Tx, source: Operation, action: ProposedAction) -> ProposedAction:
-    actions = investigation.KIND.to_response(source).actions
+def _save(tx: Tx, source: StoredOrder, action: ProposedAction) -> ProposedAction:
+    actions = investigation_kind.KIND.to_response(source).actions
     actions[action.number - 1] = action
-    store.change(tx, source.id, result={**(source.result or {}), "actions": to_builtins(actions)})
+    order_store.change(tx, source.id, result={**(source.result or {}), "actions": to_builtins(actions)})
     return action

@@ -11,10 +11,10 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations.trigger import open_investigations, request_for
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NannyError, NotFound
 from nanny_ops.protocol.alert import Alert, AlertResult
@@ -58,7 +58,7 @@ def receive(tx: Tx, person: Person, alert: Alert, targets: Targets, settings: Se
         request = replace(request, priority="high" if alert.labels.get("severity") == "critical" else "medium")
         key = ascii(("alert", sorted(alert.labels.items()), alert.startsAt))
         # Alertmanager repeats an alert, and its annotations change with the measured value.
-        earlier = operations.by_request_key(
+        earlier = order_store.by_request_key(
             tx, request_key.read(person, key, request).name or "", request_key.since(now)
         )
         others = open_investigations(tx, agent_id)
@@ -66,8 +66,8 @@ def receive(tx: Tx, person: Person, alert: Alert, targets: Targets, settings: Se
             return AlertResult(alert=name, investigation_id=existing.id, reason="It has an investigation already.")
         if len(others) >= MAX_OPEN:
             return AlertResult(alert=name, reason=f"The agent has {MAX_OPEN} open investigations.")
-        placed, _ = order.place(
-            tx, person, "investigation", investigation.KIND.apply_settings(request, settings), key, now
+        placed, _ = order_service.place(
+            tx, person, "investigation", investigation_kind.KIND.apply_settings(request, settings), key, now
         )
     except NannyError as error:
         return AlertResult(alert=name, reason=error.message)

@@ -5,17 +5,14 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import metrics_store as metrics
+from nanny_ops.control.agents.store import agent_store, metrics_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import fleet, history
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.fleet.store import selection_store as selection
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store, selection_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.inventory import UNNAMED
@@ -40,49 +37,49 @@ FACTS = ("name", "kind", "node", "status", "state_since", "ostype", "pve_version
 METRICS = ("cpu_usage", "cpu_cores", "memory_total", "memory_available", "swap_used", "disk_usage", "load_avg_5")
 
 
-def system_context(tx: Tx, operation: Operation, now: datetime) -> dict[str, Any]:
+def system_context(tx: Tx, order: StoredOrder, now: datetime) -> dict[str, Any]:
     """Return the context for a model."""
-    agent = _agent(tx, operation)
+    agent = _agent(tx, order)
     host = {"name": agent.hostname, "platform": agent.platform, "kernel": agent.kernel_version}
     return {
         "now": stamp(now),
-        "target": operation.target,
-        "recent_changes": recent_changes(tx, operation, now),
+        "target": order.target,
+        "recent_changes": recent_changes(tx, order, now),
         "host": {**host, **_last_metrics(tx, agent, now)},
-        **_inventory(tx, agent, operation.vmid, now),
+        **_inventory(tx, agent, order.vmid, now),
     }
 
 
-def recent_changes(tx: Tx, operation: Operation, now: datetime) -> list[str]:
+def recent_changes(tx: Tx, order: StoredOrder, now: datetime) -> list[str]:
     """Return what has happened to the target and its node in the last week, newest first."""
-    agent = _agent(tx, operation)
-    objects = {f"node/{_node_name(tx, agent)}", operation.target.replace(":", "/")}
-    subjects = [change.subject(operation.team_id)]
+    agent = _agent(tx, order)
+    objects = {f"node/{_node_name(tx, agent)}", order.target.replace(":", "/")}
+    subjects = [fleet_events.subject(order.team_id)]
     found = [
         event
         for name in objects
-        for event in events.page(tx, subjects, MAX_EVENTS, 0, kinds=list(CHANGES), about=name)[0]
+        for event in event_store.page(tx, subjects, MAX_EVENTS, 0, kinds=list(CHANGES), about=name)[0]
         if event.at >= micros(now - CHANGE_PERIOD) and _is_relevant(event.payload["record"], agent, objects)
     ]
     return [_describe(event) for event in sorted(found, key=lambda event: -event.seq)[:MAX_CHANGES]]
 
 
-def site_names(tx: Tx, operation: Operation) -> set[str]:
+def site_names(tx: Tx, order: StoredOrder) -> set[str]:
     """Return the names of the team's clusters, nodes and guests, and the name and domain of the agent's host."""
-    names = {name for noun in ("cluster", "node") for name in proxmox.names(tx, [operation.team_id], noun).values()}
-    names.update(guest.name for guest in selection.guest_summaries(tx, [operation.team_id]))
-    return names.union(_agent(tx, operation).hostname.split(".", 1)) - {"localhost"}
+    names = {name for noun in ("cluster", "node") for name in proxmox_store.names(tx, [order.team_id], noun).values()}
+    names.update(guest.name for guest in selection_store.guest_summaries(tx, [order.team_id]))
+    return names.union(_agent(tx, order).hostname.split(".", 1)) - {"localhost"}
 
 
-def _agent(tx: Tx, operation: Operation) -> Agent:
-    agent = agents.find(tx, operation.agent_id)
+def _agent(tx: Tx, order: StoredOrder) -> Agent:
+    agent = agent_store.find(tx, order.agent_id)
     if agent is None:
-        raise NotFound(f"There is no agent '{operation.agent_id}'.")
+        raise NotFound(f"There is no agent '{order.agent_id}'.")
     return agent
 
 
 def _node_name(tx: Tx, agent: Agent) -> str:
-    reporter = inventory.reporter(tx, agent.id)
+    reporter = inventory_store.reporter(tx, agent.id)
     return reporter.node if reporter and reporter.node != UNNAMED else agent.hostname.partition(".")[0]
 
 
@@ -92,7 +89,7 @@ def _is_relevant(record: dict[str, Any], agent: Agent, objects: set[str]) -> boo
     return same_place and record["detail"].get("mode") != "dry-run"
 
 
-def _describe(event: events.Event) -> str:
+def _describe(event: event_store.Event) -> str:
     record = event.payload["record"]
     detail = record["detail"]
     if event.kind == "guest.resized":
@@ -105,7 +102,7 @@ def _describe(event: events.Event) -> str:
 
 
 def _last_metrics(tx: Tx, agent: Agent, now: datetime) -> dict[str, Any]:
-    readings, _ = metrics.page(tx, agent.id, [agent.team_id], (None, None), 1, 0)
+    readings, _ = metrics_store.page(tx, agent.id, [agent.team_id], (None, None), 1, 0)
     if not readings:
         return {}
     values = json.loads(readings[0].body)
@@ -115,13 +112,17 @@ def _last_metrics(tx: Tx, agent: Agent, now: datetime) -> dict[str, Any]:
 
 def _inventory(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> dict[str, Any]:
     scope = agent.cluster_pk or agent.id
-    resource = proxmox.known_guest(tx, scope, vmid) if vmid else proxmox.known_node(tx, scope, _node_name(tx, agent))
+    resource = (
+        proxmox_store.known_guest(tx, scope, vmid)
+        if vmid
+        else proxmox_store.known_node(tx, scope, _node_name(tx, agent))
+    )
     if resource is None:
         return {}
     viewer = Person(agent.id, "", "", is_admin=False, roles={agent.team_id: "viewer"})
     detail = (fleet.guest if vmid else fleet.node)(tx, viewer, resource.id, now)
     facts = {name: detail[name] for name in FACTS if detail.get(name)}
-    facts |= {name: resource.body[name] for name in change.SIZES if name in resource.body}
+    facts |= {name: resource.body[name] for name in fleet_events.SIZES if name in resource.body}
     facts["age_seconds"] = (micros(now) - resource.updated_at) // 1_000_000
     usage = history.read(tx, history.parse_query(resource, "5min", stamp(now - USAGE_PERIOD), None, now))
     return {"facts": facts, "recent_usage": usage["points"]}

@@ -14,8 +14,9 @@ from msgspec import to_builtins
 
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.investigations import kind as investigation
-from nanny_ops.control.investigations import store, transcripts
+from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.investigations import store as investigation_store
+from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.action import Approvals, proposed_actions
 from nanny_ops.control.investigations.context import recent_changes
 from nanny_ops.control.investigations.model import Decision
@@ -23,9 +24,8 @@ from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.investigations.step import check_step, limit_results, read_results
 from nanny_ops.control.investigations.transcripts import Transcript
 from nanny_ops.control.llm.placeholder import mask_text
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import leases, lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import BadRequest, Conflict, Fenced, ModelFailed, ModelRateLimited
@@ -98,9 +98,9 @@ class Investigator:
 
     async def expire_overdue(self) -> None:
         """End investigations whose agent has stopped taking turns, with what is known so far."""
-        for operation in await self.database.read(store.running):
-            if Transcript(operation).deadline + GRACE <= self.clock():
-                transcript = await self.database.read(partial(transcripts.load, operation=operation))
+        for order in await self.database.read(investigation_store.running):
+            if Transcript(order).deadline + GRACE <= self.clock():
+                transcript = await self.database.read(partial(transcripts.load, order=order))
                 decision = await self.planner.conclude(transcript, ABANDONED)
                 await self._update(transcript, partial(self._store, decision=decision, status=Status.EXPIRED))
 
@@ -138,14 +138,14 @@ class Investigator:
 
         transcript, ended = await self.database.write(write)
         if ended:
-            operations.count_end(self.counts, transcript.operation)
+            lifecycle.count_end(self.counts, transcript.operation)
         return transcript
 
     def _start(self, tx: Tx, transcript: Transcript, description: str) -> None:
         agent, operation_id = _agent_of(transcript.operation), transcript.operation.id
         if transcript.operation.status != Status.RUNNING:  # older agents do not acknowledge orders
-            lease.acknowledge(tx, agent, operation_id, Ack(state="running"), self.clock())
-            transcript.operation = investigation.get(tx, agent, operation_id)
+            leases.acknowledge(tx, agent, operation_id, Ack(state="running"), self.clock())
+            transcript.operation = investigation_kind.get(tx, agent, operation_id)
         transcripts.add_description(tx, transcript, mask_text(description[:DESCRIPTION_CAP]), self.clock())
 
     def _store(
@@ -169,30 +169,30 @@ class Investigator:
 
 
 def _authorize(tx: Tx, caller: Principal, investigation_id: str, turn: Turn) -> Transcript:
-    operation = investigation.get(tx, caller, investigation_id)
+    order = investigation_kind.get(tx, caller, investigation_id)
     if isinstance(caller, Person):
-        caller.require(operation.team_id, "operator", "patch")
-        if operation.claim or "approval" in operation.request:
+        caller.require(order.team_id, "operator", "patch")
+        if order.claim or "approval" in order.request:
             raise Fenced("Only its agent may take the turns of this investigation.")
-    if turn.uses_shell and operation.status in ENDED:
-        raise _ended_error(operation)
-    if turn.uses_shell and operation.vmid is not None:
+    if turn.uses_shell and order.status in ENDED:
+        raise _ended_error(order)
+    if turn.uses_shell and order.vmid is not None:
         raise BadRequest("The investigation of a guest needs an agent that sends the field 'turn'.")
-    return transcripts.load(tx, operation)
+    return transcripts.load(tx, order)
 
 
 def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
     """Return the open step or the diagnosis, None if a decision is due. Raises Conflict after another end."""
-    operation, step = transcript.operation, transcript.open_step
-    if operation.status in ENDED and operation.status != Status.COMPLETED:
-        raise _ended_error(operation)
-    content = investigation.diagnosis_of(operation) or (step.permitted if step else None)
+    order, step = transcript.operation, transcript.open_step
+    if order.status in ENDED and order.status != Status.COMPLETED:
+        raise _ended_error(order)
+    content = investigation_kind.diagnosis_of(order) or (step.permitted if step else None)
     return Answer(content, transcript.turn, usage, transcript.episode_id) if content else None
 
 
 def _finish(
     tx: Tx, transcript: Transcript, diagnosis: Diagnosis, provider: str, status: Status, now: datetime
-) -> Operation:
+) -> StoredOrder:
     result = {
         "resolution": f"{diagnosis.root_cause}\n{diagnosis.resolution_plan}".strip(),
         "diagnosis": replace(diagnosis, recent_changes=recent_changes(tx, transcript.operation, now)),
@@ -207,22 +207,22 @@ def _finish(
         Status.EXPIRED: Outcome.TIMED_OUT,
     }[status]
     reason = plain(" ".join((diagnosis.partial or diagnosis.root_cause).split()))[:REASON_CAP]
-    return operations.move(
+    return lifecycle.move(
         tx, transcript.operation, status, now, outcome=outcome.value, reason=reason, result=to_builtins(result)
     )
 
 
 def _reload(tx: Tx, known: Transcript) -> Transcript:
-    return transcripts.load(tx, investigation.get(tx, _agent_of(known.operation), known.operation.id))
+    return transcripts.load(tx, investigation_kind.get(tx, _agent_of(known.operation), known.operation.id))
 
 
 def _position(transcript: Transcript) -> tuple[bool, int, bool]:
     return transcript.description is None, len(transcript.steps), transcript.open_step is None
 
 
-def _agent_of(operation: Operation) -> HostAgent:
-    return HostAgent(operation.agent_id, operation.team_id, "")
+def _agent_of(order: StoredOrder) -> HostAgent:
+    return HostAgent(order.agent_id, order.team_id, "")
 
 
-def _ended_error(operation: Operation) -> Conflict:
-    return Conflict(f"The investigation has ended as {operation.status}. {operation.reason}", status=operation.status)
+def _ended_error(order: StoredOrder) -> Conflict:
+    return Conflict(f"The investigation has ended as {order.status}. {order.reason}", status=order.status)

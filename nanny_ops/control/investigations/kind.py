@@ -10,19 +10,17 @@ from datetime import datetime
 from msgspec import convert
 
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import leases, lifecycle, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
@@ -60,112 +58,114 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         """Return the target and the spec of a request. Raises Conflict, ValidationFailed."""
         del person
         draft = _draft(tx, agent, request)
-        policy.require_allowed(tx, agent, self.name, draft.vmid, now)
+        policies.require_allowed(tx, agent, self.name, draft.vmid, now)
         return draft
 
-    def to_record(self, operation: Operation) -> InvestigationRecord:
+    def to_record(self, order: StoredOrder) -> InvestigationRecord:
         """Return an investigation as its agent gets it."""
         return InvestigationRecord(
-            id=operation.id,
-            agent_id=operation.agent_id,
-            user_prompt=operation.request["issue"],
-            status=operation.status,
-            priority=operation.request["priority"],
-            created_at=stamp(from_micros(operation.created_at)),
-            scope=scope_of(operation),
-            target=operation.target,
-            vmid=str(operation.vmid or ""),
-            timeout_seconds=timeout_of(operation),
-            expires_at=stamp(from_micros(operation.expires_at)),
+            id=order.id,
+            agent_id=order.agent_id,
+            user_prompt=order.request["issue"],
+            status=order.status,
+            priority=order.request["priority"],
+            created_at=stamp(from_micros(order.created_at)),
+            scope=scope_of(order),
+            target=order.target,
+            vmid=str(order.vmid or ""),
+            timeout_seconds=timeout_of(order),
+            expires_at=stamp(from_micros(order.expires_at)),
         )
 
-    def to_response(self, operation: Operation) -> Investigation:
+    def to_response(self, order: StoredOrder) -> Investigation:
         """Return an investigation as users and agents see it."""
-        result = operation.result or {}
+        result = order.result or {}
         return Investigation(
-            id=operation.id,
-            agent_id=operation.agent_id,
-            issue=operation.request["issue"],
-            user_prompt=operation.request["issue"],
-            status=IN_PROGRESS if operation.status == Status.RUNNING else operation.status,
-            outcome=operation.outcome,
-            reason=operation.reason,
-            priority=operation.request["priority"],
-            created_at=stamp(from_micros(operation.created_at)),
-            updated_at=stamp(from_micros(operation.updated_at)),
+            id=order.id,
+            agent_id=order.agent_id,
+            issue=order.request["issue"],
+            user_prompt=order.request["issue"],
+            status=IN_PROGRESS if order.status == Status.RUNNING else order.status,
+            outcome=order.outcome,
+            reason=order.reason,
+            priority=order.request["priority"],
+            created_at=stamp(from_micros(order.created_at)),
+            updated_at=stamp(from_micros(order.updated_at)),
             resolution=result.get("resolution"),
-            target=operation.target,
-            created_by=operation.created_by,
-            finished_at=stamp_micros(operation.finished_at),
-            diagnosis=diagnosis_of(operation),
+            target=order.target,
+            created_by=order.created_by,
+            finished_at=stamp_micros(order.finished_at),
+            diagnosis=diagnosis_of(order),
             actions=convert(result.get("actions", []), list[ProposedAction]),
             provider=result.get("provider", ""),
             steps=result.get("steps", 0),
             tokens=result.get("tokens", 0),
         )
 
-    def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[Investigation]:
+    def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[Investigation]:
         """Return investigations with the current state of their actions."""
-        return [self.to_detail(tx, operation, now) for operation in found]
+        return [self.to_detail(tx, order, now) for order in found]
 
-    def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> Investigation:
+    def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> Investigation:
         """Return an investigation with the current state of its actions."""
         del now
-        response = self.to_response(operation)
+        response = self.to_response(order)
         return replace(response, actions=[_current(tx, action) for action in response.actions])
 
 
 KIND = InvestigationKind()
 
 
-def scope_of(operation: Operation) -> Scope:
+def scope_of(order: StoredOrder) -> Scope:
     """Return what an investigation may examine."""
-    if operation.vmid is None:
+    if order.vmid is None:
         return Scope()
-    return Scope(type="vm" if operation.target.startswith("qemu:") else "container", vmid=operation.vmid)
+    return Scope(type="vm" if order.target.startswith("qemu:") else "container", vmid=order.vmid)
 
 
-def timeout_of(operation: Operation) -> int:
+def timeout_of(order: StoredOrder) -> int:
     """Return the time limit in seconds; release 0.1.0 stored none."""
-    return int(operation.request.get("timeout_seconds", DEFAULT_TIMEOUT))
+    return int(order.request.get("timeout_seconds", DEFAULT_TIMEOUT))
 
 
-def diagnosis_of(operation: Operation) -> Diagnosis | None:
+def diagnosis_of(order: StoredOrder) -> Diagnosis | None:
     """Return the diagnosis, or None if there is none."""
-    stored = (operation.result or {}).get("diagnosis")
+    stored = (order.result or {}).get("diagnosis")
     return convert(stored, Diagnosis) if stored else None
 
 
-def create_own(tx: Tx, caller: HostAgent, request: InvestigationRequest, now: datetime) -> Operation:
+def create_own(tx: Tx, caller: HostAgent, request: InvestigationRequest, now: datetime) -> StoredOrder:
     """Place an investigation that an agent starts itself. Raises NotFound, Forbidden, Conflict, ValidationFailed."""
     if caller.id != request.agent_id:
         raise Forbidden("An agent may only ask for an investigation of its own machine.")
-    agent = agents.get(tx, caller.id, caller.teams)
+    agent = agent_store.get(tx, caller.id, caller.teams)
     if agent is None:
         raise NotFound(f"There is no agent '{caller.id}'.")
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
-    expires_at = order.parse_expiry(request.expires_at, now, KIND.lifetime)
-    return operations.create(tx, order.build(KIND.name, agent, _draft(tx, agent, request), caller.id, expires_at, now))
+    expires_at = order_service.parse_expiry(request.expires_at, now, KIND.lifetime)
+    return lifecycle.create(
+        tx, order_service.build(KIND.name, agent, _draft(tx, agent, request), caller.id, expires_at, now)
+    )
 
 
-def get(tx: Tx, caller: Principal, investigation_id: str) -> Operation:
+def get(tx: Tx, caller: Principal, investigation_id: str) -> StoredOrder:
     """Return an investigation of a person's teams or of the agent. Raises NotFound, and Forbidden for agents."""
     if isinstance(caller, Person):
-        return order.get(tx, caller, plain(investigation_id), KIND.name)
-    return order.get_own(tx, caller, plain(investigation_id), KIND.name)
+        return order_service.get(tx, caller, plain(investigation_id), KIND.name)
+    return order_service.get_own(tx, caller, plain(investigation_id), KIND.name)
 
 
 def report(
     tx: Tx, agent: HostAgent, investigation_id: str, result: InvestigationReport, now: datetime
-) -> tuple[Operation, bool]:
+) -> tuple[StoredOrder, bool]:
     """End an open investigation with its agent's report; return it, and whether this ended it. Raises Fenced."""
-    operation = get(tx, agent, investigation_id)
-    if operation.status in ENDED:
-        return operation, False
+    order = get(tx, agent, investigation_id)
+    if order.status in ENDED:
+        return order, False
     if result.lease or result.claim:  # agents of release 0.1.0 send neither
-        lease.check(operation, result.lease, result.claim)
-    return operations.move(tx, operation, Status.FAILED, now, outcome=result.outcome, reason=plain(result.reason)), True
+        leases.check(order, result.lease, result.claim)
+    return lifecycle.move(tx, order, Status.FAILED, now, outcome=result.outcome, reason=plain(result.reason)), True
 
 
 def _draft(tx: Tx, agent: Agent, request: InvestigationRequest) -> Draft:
@@ -188,14 +188,14 @@ def _require_running(tx: Tx, agent: Agent, guest: Guest) -> None:
     name = f"Guest {guest.vmid} ({guest.name})"
     if guest.status == "stopped":
         raise Conflict(f"{name} is stopped. Start it, or investigate its node {guest.node}.", vmid=guest.vmid)
-    reporter = inventory.reporter(tx, agent.id)
+    reporter = inventory_store.reporter(tx, agent.id)
     if reporter is not None and reporter.node not in {"", UNNAMED, guest.node}:
         raise Conflict(f"{name} runs on {guest.node}; only an agent on that node can investigate it.", vmid=guest.vmid)
 
 
 def _current(tx: Tx, action: ProposedAction) -> ProposedAction:
     """Return an action as dropped if its check has failed, expired or was cancelled."""
-    check = store.find(tx, action.check_id) if action.state == "checking" else None
+    check = order_store.find(tx, action.check_id) if action.state == "checking" else None
     if check is None or check.status not in ENDED or check.status == Status.COMPLETED:
         return action
     return replace(action, state="dropped", reason=f"The check did not complete. {check.reason}")

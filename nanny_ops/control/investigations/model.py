@@ -10,7 +10,8 @@ from typing import Any
 from msgspec import convert, json, to_builtins
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.investigations import context, store
+from nanny_ops.control.investigations import context
+from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.investigations.transcripts import RULES, Transcript, add_tokens
 from nanny_ops.control.llm.answer import parse_answer
 from nanny_ops.control.llm.cache import ModelCache
@@ -44,9 +45,9 @@ class ModelAdvisor:
 
     async def decide(self, transcript: Transcript, findings: Mapping[str, Any], *, last: bool) -> Decision:
         """Return the answer to the ``findings`` of the rules and later steps. Raises ModelFailed, BudgetExhausted."""
-        operation, now = transcript.operation, self.clock()
+        order, now = transcript.operation, self.clock()
         known, names = await self.database.read(
-            lambda tx: (context.system_context(tx, operation, now), context.site_names(tx, operation))
+            lambda tx: (context.system_context(tx, order, now), context.site_names(tx, order))
         )
         evidence = {"question": transcript.question, "system": transcript.description, "context": known, **findings}
         prompt, placeholders = await asyncio.to_thread(self._prepare, transcript, evidence, names, last=last)
@@ -98,5 +99,5 @@ async def check_budgets(database: Database, settings: Settings, now: datetime, u
     if used + needed > limit:
         raise BudgetExhausted(f"The limit of {limit} tokens was reached.")
     midnight = micros(now.replace(hour=0, minute=0, second=0, microsecond=0))
-    if daily and await database.read(lambda tx: store.tokens_since(tx, midnight)) + needed > daily:
+    if daily and await database.read(lambda tx: investigation_store.tokens_since(tx, midnight)) + needed > daily:
         raise BudgetExhausted(f"Today's budget of {daily} tokens is used up.")

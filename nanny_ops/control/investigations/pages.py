@@ -8,9 +8,9 @@ from nanny_ops.control.activity import order_history
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.investigations import kind as service
-from nanny_ops.control.investigations import transcripts as transcript
-from nanny_ops.control.investigations.api import investigation as api
+from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.investigations import transcripts
+from nanny_ops.control.investigations.api import investigation as investigation_api
 from nanny_ops.protocol.investigation import effect
 
 router = make_router("/console/investigations")
@@ -28,7 +28,9 @@ async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
 async def create_investigation(visit: AsVisit) -> Response:
     """Start an investigation."""
     sent = await visit.request.form()
-    created = await api.create_investigation(dict(sent), visit.person, visit.control, str(sent.get("key", "")))
+    created = await investigation_api.create_investigation(
+        dict(sent), visit.person, visit.control, str(sent.get("key", ""))
+    )
     return created if isinstance(created, Response) else visit.redirect(f"/console/investigations/{created.id}")
 
 
@@ -37,13 +39,13 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
     """Show an investigation; operators also get its steps, with the whole output of one ``command``."""
 
     def read(tx: Tx) -> dict[str, Any]:
-        order = service.get(tx, visit.person, investigation_id)
+        order = investigation_kind.get(tx, visit.person, investigation_id)
         is_operator = order.team_id in visit.person.teams_as("operator")
         return {
             "row": order_history.with_names(tx, [order])[0],
-            "investigation": service.KIND.to_detail(tx, order, visit.now),
+            "investigation": investigation_kind.KIND.to_detail(tx, order, visit.now),
             "is_operator": is_operator,
-            "steps": transcript.read_steps(tx, visit.person, order.id, visit.now) if is_operator else [],
+            "steps": transcripts.read_steps(tx, visit.person, order.id, visit.now) if is_operator else [],
         }
 
     return visit.render("investigation.html", **await visit.control.database.read(read), effect=effect, whole=command)
@@ -52,5 +54,5 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
 @router.post("/{investigation_id}/actions/{number}/approve")
 async def approve_action(visit: AsVisit, investigation_id: str, number: int) -> Response:
     """Approve a proposed action."""
-    await api.approve_investigation_action(investigation_id, number, visit.person, visit.control)
+    await investigation_api.approve_investigation_action(investigation_id, number, visit.person, visit.control)
     return visit.back("Approved. The action runs if a new check confirms it.")

@@ -7,7 +7,7 @@ from sqlalchemy import ColumnElement, delete, func, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import order_events
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import Status
 
 #: Types of order events that followers of an order are not sent.
@@ -16,7 +16,7 @@ _INVESTIGATION = operations.c.kind == "investigation"
 _RUNNING = operations.c.status == Status.RUNNING
 
 
-def running(tx: Tx) -> list[Operation]:
+def running(tx: Tx) -> list[StoredOrder]:
     """Return the investigations of all teams that are in progress."""
     return _select(tx, _INVESTIGATION & _RUNNING)
 
@@ -28,7 +28,7 @@ def targets_since(tx: Tx, team_id: str, created_by: str, since: int) -> set[tupl
     return {(row.agent_id, row.target) for row in tx.connection.execute(query)}
 
 
-def patches_since(tx: Tx, outcomes: Collection[str], since: int) -> list[Operation]:
+def patches_since(tx: Tx, outcomes: Collection[str], since: int) -> list[StoredOrder]:
     """Return the patches of all teams that have ended with one of these outcomes since a time."""
     ended = (operations.c.finished_at >= since) & operations.c.outcome.in_(outcomes)
     return _select(tx, (operations.c.kind == "patch") & ended)
@@ -49,5 +49,5 @@ def drop_transcripts(tx: Tx, order_ids: Collection[str]) -> None:
     tx.connection.execute(delete(order_events).where(chosen))
 
 
-def _select(tx: Tx, chosen: ColumnElement[bool]) -> list[Operation]:
-    return [Operation(**row._mapping) for row in tx.connection.execute(select(operations).where(chosen))]
+def _select(tx: Tx, chosen: ColumnElement[bool]) -> list[StoredOrder]:
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(select(operations).where(chosen))]

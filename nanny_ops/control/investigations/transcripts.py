@@ -8,11 +8,11 @@ from msgspec import convert, to_builtins
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.investigations import kind as investigation
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations.store import TOKENS, TRANSCRIPT
 from nanny_ops.control.orders import output
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp
 from nanny_ops.protocol.diagnosis import Scope, StepResults
@@ -30,7 +30,7 @@ MAX_EVENTS, REASON_CAP = 1000, 500
 class Transcript:
     """An investigation so far; ``description`` is the agent's first message, None before it arrives."""
 
-    operation: Operation
+    operation: StoredOrder
     description: str | None = None
     steps: list[InvestigationStep] = field(default_factory=list)
     tokens: int = 0
@@ -45,13 +45,13 @@ class Transcript:
     @property
     def scope(self) -> Scope:
         """Return what may be examined."""
-        return investigation.scope_of(self.operation)
+        return investigation_kind.scope_of(self.operation)
 
     @property
     def deadline(self) -> datetime:
         """Return the time from which no step is started."""
         started = from_micros(self.operation.started_at or self.operation.created_at)
-        return started + timedelta(seconds=investigation.timeout_of(self.operation))
+        return started + timedelta(seconds=investigation_kind.timeout_of(self.operation))
 
     @property
     def open_step(self) -> InvestigationStep | None:
@@ -80,10 +80,10 @@ class Transcript:
         return sum(len(result.output.encode()) for result in results)
 
 
-def load(tx: Tx, operation: Operation) -> Transcript:
+def load(tx: Tx, order: StoredOrder) -> Transcript:
     """Read the transcript of an investigation."""
-    transcript = Transcript(operation)
-    for event in events.of_order(tx, operation.id, 0, MAX_EVENTS, type_=TRANSCRIPT):
+    transcript = Transcript(order)
+    for event in event_store.of_order(tx, order.id, 0, MAX_EVENTS, type_=TRANSCRIPT):
         if "step" in event.data:
             transcript.steps.append(convert(event.data["step"], InvestigationStep))
         elif "results" in event.data:
@@ -92,7 +92,7 @@ def load(tx: Tx, operation: Operation) -> Transcript:
             transcript.notes.append(event.data["note"])
         else:
             transcript.description = event.data["description"]
-    for event in events.of_order(tx, operation.id, 0, MAX_EVENTS, type_=TOKENS):
+    for event in event_store.of_order(tx, order.id, 0, MAX_EVENTS, type_=TOKENS):
         transcript.tokens += event.data["tokens"]
         transcript.episode_id = transcript.episode_id or event.data["episode_id"]
     return transcript
@@ -106,7 +106,7 @@ def read_steps(tx: Tx, person: Person, investigation_id: str, now: datetime) -> 
 def add_description(tx: Tx, transcript: Transcript, description: str, now: datetime) -> None:
     """Store the agent's description of its system."""
     transcript.description = description
-    events.emit(tx, transcript.operation, TRANSCRIPT, {"description": description}, micros(now))
+    event_store.emit(tx, transcript.operation, TRANSCRIPT, {"description": description}, micros(now))
 
 
 def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: datetime) -> None:
@@ -116,14 +116,14 @@ def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: dateti
     if len(transcript.question) + len(note) >= MAX_ISSUE:
         raise Conflict(f"A problem and its hints may have {MAX_ISSUE} characters; shorten the hint.")
     transcript.notes.append(note)
-    events.emit(tx, transcript.operation, TRANSCRIPT, {"note": note, "author": author}, micros(now))
+    event_store.emit(tx, transcript.operation, TRANSCRIPT, {"note": note, "author": author}, micros(now))
 
 
 def add_step(tx: Tx, transcript: Transcript, step: InvestigationStep, now: datetime) -> None:
     """Store a step; a fully refused one ends at once."""
     transcript.steps.append(step)
     progress = _progress(step, "running", step.requested.reasoning, now)
-    events.emit_all(tx, transcript.operation, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], micros(now))
+    event_store.emit_all(tx, transcript.operation, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], micros(now))
     if step.permitted is None:
         add_results(tx, transcript, StepResults(), now)
 
@@ -137,12 +137,14 @@ def add_results(tx: Tx, transcript: Transcript, results: StepResults, now: datet
     )
     transcript.steps[-1] = replace(step, results=merged)
     progress = _progress(step, "ok" if step.permitted else "failed", _summary(merged), now)
-    events.emit_all(tx, transcript.operation, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], micros(now))
+    event_store.emit_all(
+        tx, transcript.operation, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], micros(now)
+    )
 
 
-def add_tokens(tx: Tx, operation: Operation, tokens: int, episode_id: str, now: datetime) -> None:
+def add_tokens(tx: Tx, order: StoredOrder, tokens: int, episode_id: str, now: datetime) -> None:
     """Store the token usage of a request to a model."""
-    events.emit(tx, operation, TOKENS, {"tokens": tokens, "episode_id": episode_id}, micros(now))
+    event_store.emit(tx, order, TOKENS, {"tokens": tokens, "episode_id": episode_id}, micros(now))
 
 
 def _progress(step: InvestigationStep, outcome: str, reason: str, now: datetime) -> tuple[str, dict[str, Any]]:

@@ -8,17 +8,17 @@ from functools import lru_cache
 import structlog
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as team
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents.agent_service import is_silent
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
-from nanny_ops.control.investigations import kind as investigation
-from nanny_ops.control.investigations import store
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.investigations import store as investigation_store
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import micros
@@ -52,18 +52,18 @@ def request_for(agent_id: str, target: str, issue: str) -> InvestigationRequest:
     return InvestigationRequest(agent_id=agent_id, vmid=vmid, issue=issue[:MAX_ISSUE])
 
 
-def open_investigations(tx: Tx, agent_id: str) -> list[Operation]:
+def open_investigations(tx: Tx, agent_id: str) -> list[StoredOrder]:
     """Return the investigations of an agent that have not ended."""
-    return [operation for operation in operations.open_of(tx, agent_id) if operation.kind == "investigation"]
+    return [order for order in order_store.open_of(tx, agent_id) if order.kind == "investigation"]
 
 
 def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
     """Yield an investigation for each recent patch with a failed probe that has none yet."""
-    for patch in store.patches_since(tx, PROBE_OUTCOMES, micros(now - PATCH_PERIOD)):
-        probes = (patches.report_of(tx, patch.id) or {}).get("probes") or []
+    for patch in investigation_store.patches_since(tx, PROBE_OUTCOMES, micros(now - PATCH_PERIOD)):
+        probes = (patch_store.report_of(tx, patch.id) or {}).get("probes") or []
         failed = sorted({probe["name"] for probe in probes if probe["healthy"] is False and probe["stage"] != "before"})
-        agent = agents.find(tx, patch.agent_id)
-        done = store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or 0) - 1)
+        agent = agent_store.find(tx, patch.agent_id)
+        done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or 0) - 1)
         if failed and agent and INVESTIGATION in agent.features and (agent.id, patch.target) not in done:
             issue = f"Probes failed after {patch.id} ({patch.outcome}): {', '.join(failed)}. {patch.reason}"
             request = replace(request_for(agent.id, patch.target, issue), priority="high")
@@ -75,8 +75,8 @@ def scheduled(tx: Tx, settings: Settings, now: datetime) -> Iterator[Trigger]:
     interval = timedelta(hours=settings.investigation_schedule_hours)
     tagged = Select(kinds=["host", "lxc", "qemu"], tags=[settings.investigation_schedule_tag])
     period = int(now.timestamp() // interval.total_seconds())
-    for team_id in team.every(tx):
-        done = store.targets_since(tx, team_id, SCHEDULE, micros(now - interval))
+    for team_id in team_store.every(tx):
+        done = investigation_store.targets_since(tx, team_id, SCHEDULE, micros(now - interval))
         for candidate in selection.choose(tx, team_id, tagged, Select(), start_stopped=False).targets:
             agent, target = candidate.agent, candidate.target
             if agent is not None and not is_silent(agent, now) and (agent.id, target) not in done:
@@ -88,13 +88,13 @@ def place(tx: Tx, triggers: list[Trigger], settings: Settings, now: datetime) ->
     """Place investigations; a scheduled one waits for a later call while its agent has another."""
     busy: set[str] = set()
     for trigger in triggers:
-        name, request = trigger.created_by, investigation.KIND.apply_settings(trigger.request, settings)
+        name, request = trigger.created_by, investigation_kind.KIND.apply_settings(trigger.request, settings)
         if name == SCHEDULE and (request.agent_id in busy or open_investigations(tx, request.agent_id)):
             busy.add(request.agent_id)
             continue
         person = Person(name, name, name, is_admin=False, roles={trigger.team_id: "operator"})
         try:
-            order.place(tx, person, "investigation", request, trigger.key, now)
+            order_service.place(tx, person, "investigation", request, trigger.key, now)
         except NannyError as error:
             _log_refusal(trigger, error.message)
 

@@ -14,11 +14,11 @@ from pydantic import ConfigDict, TypeAdapter, ValidationError
 from pydantic.dataclasses import dataclass as checked
 from pydantic_core import from_json
 
-from nanny_ops.control.agents import agent_service as agents
-from nanny_ops.control.agents import metrics as readings
+from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents import metrics as agent_metrics
 from nanny_ops.control.agents.agent_service import health
 from nanny_ops.control.agents.enrollment import REFRESH_DAYS
-from nanny_ops.control.agents.store import agent_store as store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.http.problem import flat, from_validation
 from nanny_ops.control.http.state import Take, host_agent, peer_of, person, set_dialect, state_of
@@ -169,7 +169,7 @@ async def _ingest(request: Request, body: Json, take: Take) -> Json:
 
 async def _list(request: Request, _body: Json, _take: Take) -> Json:
     control, caller = state_of(request), await person(request)
-    found, _ = await control.database.read(lambda tx: store.page(tx, caller.teams, MAX_LISTED, 0))
+    found, _ = await control.database.read(lambda tx: agent_store.page(tx, caller.teams, MAX_LISTED, 0))
     return {"agents": [to_legacy(agent, control.clock()) for agent in found]}
 
 
@@ -182,8 +182,8 @@ async def _revoke(request: Request, body: Json, _take: Take) -> Json:
 
 async def _health(request: Request, body: Json, _take: Take) -> Json:
     control, caller = state_of(request), await person(request)
-    agent = await control.database.read(lambda tx: agents.seen_by(tx, caller, _agent_id(body)))
-    newest, _ = await control.database.read(lambda tx: readings.page(tx, agent, (None, None), 1, 0))
+    agent = await control.database.read(lambda tx: agent_service.seen_by(tx, caller, _agent_id(body)))
+    newest, _ = await control.database.read(lambda tx: agent_metrics.page(tx, agent, (None, None), 1, 0))
     latest = from_json(newest[0].body) if newest else None
     return {"agent_id": agent.id, **to_status(agent, control.clock()), "latest_metrics": latest}
 

@@ -12,15 +12,15 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, AsAnyone, Control, outputs_of
-from nanny_ops.control.legacy import order as orders
-from nanny_ops.control.legacy import reboot as reboots
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.legacy import order as legacy_order
+from nanny_ops.control.legacy import reboot as legacy_reboot
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.api.lease import to_answer
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.leases import Reply
 from nanny_ops.control.orders.store.output_store import Stream
-from nanny_ops.control.patching import result as results
-from nanny_ops.control.patching.api import result
+from nanny_ops.control.patching import result
+from nanny_ops.control.patching.api import result as result_api
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.reboot import RebootAnswer, RebootFailure
@@ -68,13 +68,13 @@ async def download_legacy_script(
 ) -> Response:
     """Download a script. Each order has its own script URL, and fetching it starts the order."""
     script = await control.database.read(lambda tx: scripts.named(tx, script_id, caller.teams))
-    if name != orders.file_name(script_id):
+    if name != legacy_order.file_name(script_id):
         raise NotFound(f"There is no file '{name}'.")
 
     def begin(tx: Tx) -> Reply | None:
         scripts.get_for_download(tx, script_id, caller, control.clock())
-        if isinstance(caller, HostAgent) and collection != orders.SCRIPTS:
-            return orders.start(tx, caller, collection, script, control.clock(), bounds_of(control.settings))
+        if isinstance(caller, HostAgent) and collection != legacy_order.SCRIPTS:
+            return legacy_order.start(tx, caller, collection, script, control.clock(), bounds_of(control.settings))
         return None
 
     if (reply := await control.database.write(begin)) is not None and not (
@@ -92,20 +92,20 @@ async def validate_legacy_script(script_id: str, caller: AsAnyone, control: Cont
     return {"id": script.id, "sha256": script.sha256, "name": script.name}
 
 
-@router.post("/api/patches/{operation_id}/result", responses=result.ANSWERS, openapi_extra=BODY)
+@router.post("/api/patches/{operation_id}/result", responses=result_api.ANSWERS, openapi_extra=BODY)
 async def upload_legacy_result(operation_id: str, request: Request, agent: AsAgent, control: Control) -> dict[str, str]:
     """Store a result: ``exit_code``, ``stdout_file``, ``stderr_file``. Idempotent; the first result is kept."""
-    operation = await control.database.read(lambda tx: results.expected(tx, agent, operation_id))
-    incoming = await asyncio.to_thread(outputs_of(control).receive, operation.id)
+    order = await control.database.read(lambda tx: result.expected(tx, agent, operation_id))
+    incoming = await asyncio.to_thread(outputs_of(control).receive, order.id)
     try:
-        form = result.Form(request.headers.get("content-type", ""), incoming, FILES, TEXTS)
-        await result.receive(request, form, control.settings.result_cap_bytes)
-        listed = await asyncio.to_thread(lambda: orders.read_packages(incoming.tail("stdout", TAIL)))
-        metadata = orders.to_result(operation.id, form.text("exit_code").decode("ascii", "replace").strip(), listed)
-        if orders.never_started(operation):
-            log.info("result of an order that was not begun", operation=operation.id, status=operation.status)
+        form = result_api.Form(request.headers.get("content-type", ""), incoming, FILES, TEXTS)
+        await result_api.receive(request, form, control.settings.result_cap_bytes)
+        listed = await asyncio.to_thread(lambda: legacy_order.read_packages(incoming.tail("stdout", TAIL)))
+        metadata = legacy_order.to_result(order.id, form.text("exit_code").decode("ascii", "replace").strip(), listed)
+        if legacy_order.never_started(order):
+            log.info("result of an order that was not begun", operation=order.id, status=order.status)
         else:
-            await result.keep(control, agent, operation, incoming, metadata, listed=listed is not None)
+            await result_api.keep(control, agent, order, incoming, metadata, listed=listed is not None)
     finally:
         await asyncio.to_thread(incoming.discard)
     return {"status": "updated"}
@@ -114,7 +114,7 @@ async def upload_legacy_result(operation_id: str, request: Request, agent: AsAge
 @router.post("/api/reboot/{reboot_id}/acknowledge", responses=ACKNOWLEDGED)
 async def acknowledge_legacy_reboot(reboot_id: str, agent: AsAgent, control: Control) -> RebootAnswer:
     """Start a reboot; only the first acknowledgement counts."""
-    reply = await control.database.write(lambda tx: reboots.acknowledge(tx, agent, reboot_id, control.clock()))
+    reply = await control.database.write(lambda tx: legacy_reboot.acknowledge(tx, agent, reboot_id, control.clock()))
     response = to_answer(control, reply)
     if not response.proceed:
         raise Conflict(f"The reboot is {response.status}.", status=response.status.value)
@@ -124,6 +124,8 @@ async def acknowledge_legacy_reboot(reboot_id: str, agent: AsAgent, control: Con
 @router.post("/api/reboot/{reboot_id}/fail", responses=FAILED)
 async def fail_legacy_reboot(reboot_id: str, body: RebootFailure, agent: AsAgent, control: Control) -> RebootAnswer:
     """Store the report that an agent could not reboot the target."""
-    failed = await control.database.write(lambda tx: reboots.fail(tx, agent, reboot_id, body.error, control.clock()))
-    operations.count_end(control.counts, failed)
+    failed = await control.database.write(
+        lambda tx: legacy_reboot.fail(tx, agent, reboot_id, body.error, control.clock())
+    )
+    lifecycle.count_end(control.counts, failed)
     return RebootAnswer(success=True, message="failure noted")

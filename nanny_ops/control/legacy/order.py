@@ -10,10 +10,9 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.capacity import Bounds
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.options import script_arguments
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -39,18 +38,18 @@ UNLISTED = "The script printed no list of packages."
 
 
 def start(
-    tx: Tx, agent: HostAgent, operation_id: str, script: Script, now: datetime, bounds: Bounds = lease.DEFAULT_BOUNDS
-) -> lease.Reply:
+    tx: Tx, agent: HostAgent, operation_id: str, script: Script, now: datetime, bounds: Bounds = leases.DEFAULT_BOUNDS
+) -> leases.Reply:
     """Start an order whose agent fetches its script, or have the agent wait for the target.
 
     Raises Conflict for an order that has ended.
     """
-    operation = operations.owned(tx, agent, operation_id)
-    if operation.script_id != script.id:
+    order = lifecycle.owned(tx, agent, operation_id)
+    if order.script_id != script.id:
         raise ValidationFailed("The script is not the one of this order.")
-    if Status(operation.status) in ENDED:
-        raise Conflict(f"The operation is {operation.status}.", status=operation.status)
-    return lease.acknowledge(tx, agent, operation_id, Ack(state="running"), now, bounds)
+    if Status(order.status) in ENDED:
+        raise Conflict(f"The operation is {order.status}.", status=order.status)
+    return leases.acknowledge(tx, agent, operation_id, Ack(state="running"), now, bounds)
 
 
 def to_legacy(record: dict[str, Any]) -> dict[str, Any] | None:
@@ -77,10 +76,10 @@ def file_name(script_id: str) -> str:
     return f"{script_id.rpartition('-')[0] or script_id}.sh"
 
 
-def never_started(operation: Operation) -> bool:
+def never_started(order: StoredOrder) -> bool:
     """Return whether an order ended, or had to wait, before its script was fetched: its result is then void."""
-    waits = operation.asked_at is not None
-    return operation.started_at is None and (waits or Status(operation.status) in ENDED)
+    waits = order.asked_at is not None
+    return order.started_at is None and (waits or Status(order.status) in ENDED)
 
 
 def to_result(operation_id: str, exit_code: str, listed: list[PackageChange] | None) -> ResultMetadata:

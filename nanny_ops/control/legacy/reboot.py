@@ -8,15 +8,13 @@ report of the hour after that still corrects it.
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.proxmox import Uptimes
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as rows
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import reboot_store as store
+from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import OPEN, Ack, Outcome, Status
@@ -31,51 +29,51 @@ LATE_BOOT_GRACE = timedelta(hours=1)
 MICROSECOND = timedelta(microseconds=1)
 
 
-def acknowledge(tx: Tx, agent: HostAgent, reboot_id: str, now: datetime) -> lease.Reply:
+def acknowledge(tx: Tx, agent: HostAgent, reboot_id: str, now: datetime) -> leases.Reply:
     """Start a reboot, once. Raises NotFound, Forbidden, and Conflict if it has started or ended."""
-    operation = order.get_own(tx, agent, reboot_id, "reboot")
+    operation = order_service.get_own(tx, agent, reboot_id, "reboot")
     if operation.status == Status.RUNNING:
         raise Conflict("This reboot was acknowledged before; it does not start twice.", status=operation.status)
-    return lease.acknowledge(tx, agent, operation.id, Ack(state="running"), now)
+    return leases.acknowledge(tx, agent, operation.id, Ack(state="running"), now)
 
 
-def fail(tx: Tx, agent: HostAgent, reboot_id: str, error: str, now: datetime) -> Operation:
+def fail(tx: Tx, agent: HostAgent, reboot_id: str, error: str, now: datetime) -> StoredOrder:
     """Fail a reboot as its agent reports, also after its time is over. Raises NotFound, Forbidden, Conflict."""
-    operation = order.get_own(tx, agent, reboot_id, "reboot")
+    operation = order_service.get_own(tx, agent, reboot_id, "reboot")
     late = operation.status == Status.EXPIRED and operation.started_at is not None
     if Status(operation.status) not in OPEN and not late:
         raise Conflict(f"The reboot is {operation.status}.", status=operation.status)
     reason = plain(error)[:REASON_CAP].strip() or "The agent could not reboot the target and did not say why."
-    failed = operations.move(tx, operation, Status.FAILED, now, outcome=Outcome.AGENT_ERROR.value, reason=reason)
-    lease.release(tx, failed, now)
+    failed = lifecycle.move(tx, operation, Status.FAILED, now, outcome=Outcome.AGENT_ERROR.value, reason=reason)
+    leases.release(tx, failed, now)
     return failed
 
 
 def observe_uptimes(tx: Tx, uptimes: Uptimes) -> None:
     """Record which reboots the uptimes prove; the next sweep completes them."""
-    unconfirmed = store.list_unconfirmed(tx, uptimes.received_at - LATE_BOOT_GRACE // MICROSECOND, uptimes.scope)
+    unconfirmed = reboot_store.list_unconfirmed(tx, uptimes.received_at - LATE_BOOT_GRACE // MICROSECOND, uptimes.scope)
     if not unconfirmed:
         return
     guests = {f"lxc:{guest.vmid}": guest.uptime for guest in uptimes.containers if guest.status == "running"}
     hosts = {node.node: node.uptime for node in uptimes.nodes if node.status == "online"}
-    for operation in unconfirmed:
-        uptime = guests.get(operation.target) if operation.vmid is not None else _of_host(tx, operation, hosts)
-        if uptime and confirms_reboot(operation, began := uptimes.read_at - uptime * 1_000_000):
-            rows.change(tx, operation.id, result={"began_at": began})
+    for order in unconfirmed:
+        uptime = guests.get(order.target) if order.vmid is not None else _of_host(tx, order, hosts)
+        if uptime and confirms_reboot(order, began := uptimes.read_at - uptime * 1_000_000):
+            order_store.change(tx, order.id, result={"began_at": began})
 
 
-def confirms_reboot(operation: Operation, began: int) -> bool:
+def confirms_reboot(order: StoredOrder, began: int) -> bool:
     """Check whether a start at this time is the ordered reboot: after the acknowledgement and before the deadline."""
-    acknowledged = operation.started_at
+    acknowledged = order.started_at
     if acknowledged is None:
         return False
-    latest: int = acknowledged + operation.request["timeout_seconds"] * 1_000_000
+    latest: int = acknowledged + order.request["timeout_seconds"] * 1_000_000
     return acknowledged + TOLERANCE <= began <= latest
 
 
-def complete_confirmed(tx: Tx, now: datetime) -> list[Operation]:
+def complete_confirmed(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Complete the reboots that are proved, and return them."""
-    found = store.list_unconfirmed(tx, micros(now - LATE_BOOT_GRACE))
+    found = reboot_store.list_unconfirmed(tx, micros(now - LATE_BOOT_GRACE))
     return [
         _complete(tx, order, order.result["began_at"], now)
         for order in found
@@ -83,14 +81,14 @@ def complete_confirmed(tx: Tx, now: datetime) -> list[Operation]:
     ]
 
 
-def _complete(tx: Tx, operation: Operation, began: int, now: datetime) -> Operation:
+def _complete(tx: Tx, order: StoredOrder, began: int, now: datetime) -> StoredOrder:
     reason = f"It runs since {stamp_micros(began)}, after the agent acknowledged the order."
-    done = operations.move(tx, operation, Status.COMPLETED, now, outcome=Outcome.OK.value, reason=reason)
-    lease.release(tx, done, now)
+    done = lifecycle.move(tx, order, Status.COMPLETED, now, outcome=Outcome.OK.value, reason=reason)
+    leases.release(tx, done, now)
     return done
 
 
-def _of_host(tx: Tx, operation: Operation, hosts: dict[str, int]) -> int | None:
+def _of_host(tx: Tx, order: StoredOrder, hosts: dict[str, int]) -> int | None:
     """Return the uptime of an agent's own node; a node is named by the first part of its host name."""
-    agent = agents.find(tx, operation.agent_id) if hosts else None
+    agent = agent_store.find(tx, order.agent_id) if hosts else None
     return hosts.get(agent.hostname.partition(".")[0]) if agent is not None else None

@@ -11,7 +11,7 @@ from typing import Any
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.llm import store
+from nanny_ops.control.llm import store as llm_store
 from nanny_ops.control.llm.chain import ModelChain
 from nanny_ops.control.llm.provider import ANSWER_TOKENS, Completion, Prompt
 from nanny_ops.control.llm.store import Entry
@@ -47,7 +47,7 @@ class ModelCache:
 
         Raises ModelFailed.
         """
-        if not (await self.database.read(lambda tx: store.options(tx, team_id))).enabled:
+        if not (await self.database.read(lambda tx: llm_store.options(tx, team_id))).enabled:
             return await self.chain.complete(prompt)
         request = [team_id, config, self.identity, ANSWER_TOKENS, replace(prompt, episode_id="")]
         entry = Entry(hashlib.sha256(json.dumps(request, default=vars).encode()).hexdigest(), team_id, config)
@@ -56,7 +56,7 @@ class ModelCache:
             if isinstance(other.outcome, ModelFailed):
                 raise other.outcome
             if other.outcome is not None:  # else it was cancelled, and the first waiter takes over
-                await self.database.write(lambda tx: store.count(tx, entry, hit=True), durable=False)
+                await self.database.write(lambda tx: llm_store.count(tx, entry, hit=True), durable=False)
                 return replace(other.outcome, prompt_tokens=0, completion_tokens=0, episode_id="", cached=True)
         flight = self._flights[entry.key] = _Flight()
         try:
@@ -78,12 +78,12 @@ class ModelCache:
         return None
 
     def _find_or_lease(self, tx: Tx, entry: Entry) -> Entry | None:
-        store.lock(tx, entry.team_id)
-        found = store.find(tx, entry.key, micros(self.clock()))
+        llm_store.lock(tx, entry.team_id)
+        found = llm_store.find(tx, entry.key, micros(self.clock()))
         if found is None:
             self._put(tx, entry, LEASE)
         if found is None or found.answer is not None:
-            store.count(tx, entry, hit=found is not None)
+            llm_store.count(tx, entry, hit=found is not None)
         return found
 
     async def _ask(self, entry: Entry, prompt: Prompt, accept: Validator) -> Completion:
@@ -100,20 +100,20 @@ class ModelCache:
             await self.database.write(lambda tx: self._end_lease(tx, entry), durable=False)
 
     def _end_lease(self, tx: Tx, entry: Entry) -> None:
-        options = store.options(tx, entry.team_id)
+        options = llm_store.options(tx, entry.team_id)
         if entry.answer is not None and options.enabled:
             self._put(tx, entry, options.ttl)
         else:
-            store.put(tx, replace(entry, answer=None, expires_at=0))
+            llm_store.put(tx, replace(entry, answer=None, expires_at=0))
 
     def _put(self, tx: Tx, entry: Entry, seconds: int) -> None:
-        store.put(tx, replace(entry, expires_at=micros(self.clock() + timedelta(seconds=seconds))))
+        llm_store.put(tx, replace(entry, expires_at=micros(self.clock() + timedelta(seconds=seconds))))
 
 
 def stats(tx: Tx, teams: Collection[str], config: str | None = None) -> CacheStats:
     """Return the counters of these teams, for one configuration or for all."""
-    counted = {name: pair for name, pair in store.get_counts(tx, teams).items() if config in {None, name}}
-    options = [store.options(tx, team_id) for team_id in teams] or [store.Options()]
+    counted = {name: pair for name, pair in llm_store.get_counts(tx, teams).items() if config in {None, name}}
+    options = [llm_store.options(tx, team_id) for team_id in teams] or [llm_store.Options()]
     return CacheStats(
         cache_enabled=any(item.enabled for item in options),
         default_ttl=max(item.ttl for item in options),
@@ -124,7 +124,7 @@ def stats(tx: Tx, teams: Collection[str], config: str | None = None) -> CacheSta
 
 def clear(tx: Tx, person: Person, config: str | None, now: datetime) -> int:
     """Delete answers in the teams that the person administers; return how many. Raises Forbidden."""
-    deleted = {team_id: store.clear(tx, team_id, config, micros(now)) for team_id in person.teams_for("admin")}
+    deleted = {team_id: llm_store.clear(tx, team_id, config, micros(now)) for team_id in person.teams_for("admin")}
     for team_id, number in deleted.items():
         audit.note(tx, "cache.clear", config or "all", now, team_id, entries=number)
     return sum(deleted.values())
@@ -134,7 +134,7 @@ def configure(tx: Tx, person: Person, now: datetime, **values: Any) -> CacheStat
     """Change the options of the teams that the person administers. Raises Forbidden."""
     teams = person.teams_for("admin")
     for team_id in teams:
-        store.set_options(tx, team_id, **values)
+        llm_store.set_options(tx, team_id, **values)
         audit.note(tx, "cache.change", "all", now, team_id, **values)
     return stats(tx, teams)
 

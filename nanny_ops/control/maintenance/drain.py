@@ -6,7 +6,7 @@ from typing import Any
 from msgspec import to_builtins
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
@@ -31,7 +31,7 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
         if problem := spec_problem(request):
             raise ValidationFailed(problem)
         for vmid in (None, *(request.guests if request.action == "evacuate" else ())):
-            policy.require_allowed(tx, agent, self.name, vmid, now)
+            policies.require_allowed(tx, agent, self.name, vmid, now)
         return Draft(target="host", spec=to_builtins(request))
 
     def read_result(self, result: DrainResult, *, succeeded: bool) -> dict[str, Any]:

@@ -3,10 +3,10 @@
 import msgspec
 
 from nanny_ops.control.fleet import own_machine
-from nanny_ops.control.maintenance import order as orders
-from nanny_ops.control.maintenance import plan
+from nanny_ops.control.maintenance import order as maintenance_order
+from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance.run import MaintenanceRun
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
 from nanny_ops.protocol.maintenance import MaintenanceNode
@@ -14,53 +14,71 @@ from nanny_ops.protocol.maintenance import MaintenanceNode
 
 def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:
     """Update the placements of a node, and return the gates ``room`` and ``guests`` as its step needs them."""
-    node.name, node.guests = reading.node, plan.locate(node.guests, reading)
+    node.name, node.guests = reading.node, maintenance_plan.locate(node.guests, reading)
     interrupted = run.progress.interrupted
     if node.step in ("settle", "restore"):  # the restoration is the remedy for a guest that is away or down
         return []
     if node.step == "verify":  # an abort is the way out if a guest was stopped on purpose
-        down = [] if run.progress.aborted_by else plan.left_down(node.guests, interrupted)
-        return [plan.join(plan.home_gate(node.guests, reading), plan.running_gate(down))]
+        down = [] if run.progress.aborted_by else maintenance_plan.left_down(node.guests, interrupted)
+        return [
+            maintenance_plan.join(maintenance_plan.home_gate(node.guests, reading), maintenance_plan.running_gate(down))
+        ]
     if node.step == "confirm":
-        rebooting = node.patched and orders.needs_reboot(run, node)
-        gates = [plan.empty_gate(node.guests, reading, plan.started_by_boot(reading, interrupted) if rebooting else [])]
+        rebooting = node.patched and maintenance_order.needs_reboot(run, node)
+        gates = [
+            maintenance_plan.empty_gate(
+                node.guests, reading, maintenance_plan.started_by_boot(reading, interrupted) if rebooting else []
+            )
+        ]
     else:
         gates = _place(run, node, reading)
-    return [*gates[:-1], plan.join(gates[-1], plan.running_gate(plan.left_down(node.guests)))]
+    return [
+        *gates[:-1],
+        maintenance_plan.join(gates[-1], maintenance_plan.running_gate(maintenance_plan.left_down(node.guests))),
+    ]
 
 
 def locate(run: MaintenanceRun, node: MaintenanceNode) -> None:
     """Note where the node's last order has left its guests; a pause keeps its result from being handled."""
     last = max(
-        operations.get_many(run.tx, list(node.orders.values())).values(),
+        order_store.get_many(run.tx, list(node.orders.values())).values(),
         key=lambda order: order.created_at,
         default=None,
     )
     if last is not None and (body := (last.result or {}).get("reading")):
-        node.guests = plan.locate(node.guests, msgspec.convert(body, ClusterReading))
+        node.guests = maintenance_plan.locate(node.guests, msgspec.convert(body, ClusterReading))
 
 
 def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:
     """Plan for the guests that run on the node; once it is drained, what was planned for the others still counts."""
-    outdated, interrupted = orders.is_outdated(run, node), run.progress.interrupted
+    outdated, interrupted = maintenance_order.is_outdated(run, node), run.progress.interrupted
     rebooting = run.request.reboot != "never"
-    placements, gates = plan.place(reading, run.request, outdated=outdated, rebooting=rebooting)
+    placements, gates = maintenance_plan.place(reading, run.request, outdated=outdated, rebooting=rebooting)
     if not node.drained:
         node.guests, node.kept_stopped, node.notes = [], [], []
     away = [guest for guest in node.guests if guest.location != node.name]
-    down = [guest for guest in plan.left_down(node.guests, interrupted) if guest.location == node.name]
+    down = [guest for guest in maintenance_plan.left_down(node.guests, interrupted) if guest.location == node.name]
     node.guests = sorted([*away, *down, *placements], key=lambda guest: guest.vmid)
-    stopped = {guest.vmid for guest in plan.started_by_boot(reading, interrupted) if rebooting}
+    stopped = {guest.vmid for guest in maintenance_plan.started_by_boot(reading, interrupted) if rebooting}
     node.kept_stopped = sorted(stopped.union(node.kept_stopped) - {guest.vmid for guest in node.guests})
-    node.notes = [*dict.fromkeys([*node.notes, *([plan.OUTDATED] if outdated else plan.notes(node, reading))])]
-    if rebooting and run.request.allow_quorum_loss and plan.loses_quorum(reading) and reading.has_ha is False:
-        node.notes.append(plan.QUORUM_LOSS)
+    node.notes = [
+        *dict.fromkeys(
+            [*node.notes, *([maintenance_plan.OUTDATED] if outdated else maintenance_plan.notes(node, reading))]
+        )
+    ]
+    if (
+        rebooting
+        and run.request.allow_quorum_loss
+        and maintenance_plan.loses_quorum(reading)
+        and reading.has_ha is False
+    ):
+        node.notes.append(maintenance_plan.QUORUM_LOSS)
     own_notes, stranded = _control_plane(run, node, reading)
     node.notes = [*dict.fromkeys([*node.notes, *own_notes])]
-    gates[-1] = plan.join(gates[-1], gate("guests", stranded, "failed"))
-    node.estimate_seconds = orders.remaining_seconds(run, node)
+    gates[-1] = maintenance_plan.join(gates[-1], gate("guests", stranded, "failed"))
+    node.estimate_seconds = maintenance_order.remaining_seconds(run, node)
     try:
-        orders.draft(run, node, "evacuate")
+        maintenance_order.draft(run, node, "evacuate")
     except Conflict as error:
         gates[-1] = gate("guests", [error.message], "failed")
     return gates
@@ -68,11 +86,11 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
 
 def _control_plane(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> tuple[list[str], list[str]]:
     """Return what the plan means for the control plane, and why it would not come back from the reboot."""
-    agent, rebooting = orders.agent_of(run, node), run.request.reboot != "never"
+    agent, rebooting = maintenance_order.agent_of(run, node), run.request.reboot != "never"
     own = {guest.vmid: guest for guest in own_machine.guests(run.tx, agent.team_id, [agent.cluster_pk or agent.id])}
     notes, stranded = [own_machine.NODE] if rebooting and own_machine.is_host(agent) else [], []
-    methods, outdated = {guest.vmid: guest.method for guest in node.guests}, orders.is_outdated(run, node)
-    for guest in (guest for guest in plan.running_here(reading) if guest.vmid in own):
+    methods, outdated = {guest.vmid: guest.method for guest in node.guests}, maintenance_order.is_outdated(run, node)
+    for guest in (guest for guest in maintenance_plan.running_here(reading) if guest.vmid in own):
         text, stays = f"The control plane runs in guest {guest.vmid}", methods.get(guest.vmid) in ("stay", "blocked")
         if stays and rebooting:
             notes.append(f"{text}, and does not answer during the reboot.")

@@ -9,22 +9,18 @@ import msgspec
 
 from nanny_ops.control.accounts import audit, request_key
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.maintenance import member as maintenance_member
+from nanny_ops.control.maintenance import member, step
 from nanny_ops.control.maintenance import order as maintenance_order
-from nanny_ops.control.maintenance import step as maintenance_step
-from nanny_ops.control.maintenance import store
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders import parent as parent_order
+from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.order_kind import OrderKind, Verb
-from nanny_ops.control.orders.store import order_store as orders
-from nanny_ops.control.orders.store import wakeup_store as wakeup
+from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.maintenance import (
@@ -56,65 +52,65 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
     request, response = MaintenanceRequest, Maintenance
     placed_by = "POST /api/maintenances or 'nanny-ops node patch run'"
 
-    def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
+    def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Handle the result of the current step and order the next one."""
-        run = MaintenanceRun(tx, operation, now)
-        next_at = maintenance_step.advance(run)
+        run = MaintenanceRun(tx, order, now)
+        next_at = step.advance(run)
         run.save()
         return next_at
 
-    def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
+    def admit(self, tx: Tx, parent: StoredOrder, child: StoredOrder, now: datetime) -> str:
         """Hold a change back while another order works on its guests or cluster, or a member of a service is down."""
         run = MaintenanceRun(tx, parent, now)
         node = run.node
         if node is None or not node.drained or child.request.get("action") in ("check", "start"):
             return ""
         moved = [guest.vmid for guest in node.guests if child.kind == "drain"]
-        other = store.conflicting_order(tx, run.progress.scope, moved, micros(now))
+        other = maintenance_store.conflicting_order(tx, run.progress.scope, moved, micros(now))
         if other:
             return f"The order {other} is still running in this cluster."
-        return maintenance_member.evaluate_gate(run, node).reason
+        return member.evaluate_gate(run, node).reason
 
-    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
+    def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Abort, so that cancelling the order migrates all guests back. Raises Conflict."""
-        return _act(MaintenanceRun(tx, operation, now), "abort", "a cancellation")
+        return _act(MaintenanceRun(tx, order, now), "abort", "a cancellation")
 
-    def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
+    def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Return the entry with the nodes and the mode."""
-        nodes = " ".join(node.name for node in store.progress_of(operation).nodes)
-        detail = {"nodes": nodes, "mode": operation.request["policy"]["mode"]}
-        return f"maintenance.{verb}", detail | ({"outcome": operation.outcome} if verb == "end" else {})
+        nodes = " ".join(node.name for node in maintenance_store.progress_of(order).nodes)
+        detail = {"nodes": nodes, "mode": order.request["policy"]["mode"]}
+        return f"maintenance.{verb}", detail | ({"outcome": order.outcome} if verb == "end" else {})
 
-    def to_response(self, operation: Operation) -> Maintenance:
+    def to_response(self, order: StoredOrder) -> Maintenance:
         """Return a maintenance with its nodes."""
-        progress = store.progress_of(operation)
+        progress = maintenance_store.progress_of(order)
         return Maintenance(
-            id=operation.id,
-            team_id=operation.team_id,
+            id=order.id,
+            team_id=order.team_id,
             state=progress.state,
-            status=operation.status,
-            outcome=operation.outcome,
-            reason=operation.reason,
-            request=msgspec.convert(operation.request, MaintenanceRequest),
-            schedule_id=operation.request["schedule_id"],
+            status=order.status,
+            outcome=order.outcome,
+            reason=order.reason,
+            request=msgspec.convert(order.request, MaintenanceRequest),
+            schedule_id=order.request["schedule_id"],
             nodes=progress.nodes,
             actions=ACTIONS.get(progress.state, []),
-            created_by=operation.created_by,
-            created_at=stamp(from_micros(operation.created_at)),
-            finished_at=stamp_micros(operation.finished_at),
+            created_by=order.created_by,
+            created_at=stamp(from_micros(order.created_at)),
+            finished_at=stamp_micros(order.finished_at),
         )
 
 
 KIND = MaintenanceKind()
 
 
-def place(tx: Tx, person: Person, request: MaintenanceRequest, key: str, now: datetime) -> tuple[Operation, bool]:
+def place(tx: Tx, person: Person, request: MaintenanceRequest, key: str, now: datetime) -> tuple[StoredOrder, bool]:
     """Start a maintenance unless the same key has; return it, and whether it is new. Raises as :func:`start`."""
     idempotency = request_key.read(person, key, request)
-    if (earlier := order.find_repeated(tx, KIND.name, idempotency, now)) is not None:
-        return order.get(tx, person, earlier.id), False
+    if (earlier := order_service.find_repeated(tx, KIND.name, idempotency, now)) is not None:
+        return order_service.get(tx, person, earlier.id), False
     started = start(tx, person, request, now)
-    return operations.change(tx, started, request_key=idempotency.name, request_digest=idempotency.digest), True
+    return lifecycle.change(tx, started, request_key=idempotency.name, request_digest=idempotency.digest), True
 
 
 def start(
@@ -125,12 +121,12 @@ def start(
     *,
     schedule_id: str = "",
     not_after: datetime | None = None,
-) -> Operation:
+) -> StoredOrder:
     """Start a maintenance. Raises Forbidden, NotFound, Conflict, ValidationFailed, NoScriptForTarget."""
     found = _find_agents(tx, person, request)
     request = replace(request, team_id=found[0].team_id, until=stamp(not_after) if not_after else _until(request, now))
     nodes = [MaintenanceNode(name=agent.hostname.partition(".")[0], agent_id=agent.id) for agent in found]
-    operation = Operation(
+    order = StoredOrder(
         id=f"maintenance-{uuid.uuid4()}",
         team_id=request.team_id,
         agent_id="",
@@ -138,59 +134,59 @@ def start(
         status=Status.RUNNING.value,
         target="fleet",
         request={**asdict(request), "schedule_id": schedule_id},
-        result=msgspec.to_builtins(store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
+        result=msgspec.to_builtins(maintenance_store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
         created_by=person.id,
         created_at=micros(now),
         updated_at=micros(now),
         started_at=micros(now),
         expires_at=NEVER,
     )
-    run = MaintenanceRun(tx, operation, now)
+    run = MaintenanceRun(tx, order, now)
     _check(run)
-    operations.create(tx, operation)
+    lifecycle.create(tx, order)
     run.emit("created")
-    wakeup.add(tx, operation, micros(now))
-    return operation
+    wakeup_store.add(tx, order, micros(now))
+    return order
 
 
 def act(
     tx: Tx, person: Person, key: str, action: MaintenanceAction, now: datetime, *, force: bool = False
-) -> Operation:
+) -> StoredOrder:
     """Pause, resume or abort; with ``force`` an abort undoes nothing. Raises NotFound, Forbidden, Conflict."""
-    operation = order.get(tx, person, key, KIND.name)
+    operation = order_service.get(tx, person, key, KIND.name)
     KIND.authorize(person, operation.team_id)
     return _act(MaintenanceRun(tx, operation, now), action, person.email, force=force)
 
 
 def state(tx: Tx, maintenance_id: str) -> str:
     """Return the state of a maintenance; one that retention has deleted counts as completed."""
-    found = orders.find(tx, maintenance_id)
-    return "completed" if found is None else store.progress_of(found).state
+    found = order_store.find(tx, maintenance_id)
+    return "completed" if found is None else maintenance_store.progress_of(found).state
 
 
 def set_deadline(tx: Tx, maintenance_id: str, not_after: datetime, now: datetime) -> None:
     """Replace the time limit of an open maintenance, as when its schedule is paused or its next window opens."""
-    found = orders.find(tx, maintenance_id)
-    locked = None if found is None else orders.get(tx, found.id, KIND.name, [found.team_id])
+    found = order_store.find(tx, maintenance_id)
+    locked = None if found is None else order_store.get(tx, found.id, KIND.name, [found.team_id])
     if locked is None or locked.status not in OPEN or locked.request["until"] == stamp(not_after):
         return
-    run = MaintenanceRun(tx, operations.change(tx, locked, request={**locked.request, "until": stamp(not_after)}), now)
+    run = MaintenanceRun(tx, lifecycle.change(tx, locked, request={**locked.request, "until": stamp(not_after)}), now)
     run.progress.overrun &= not_after <= now
     if (child := run.child()) is not None and child.status in NOT_STARTED:
         run.withdraw_child("The time limit of its maintenance was changed.")
-        maintenance_step.rewind(run)
-    wakeup.add(tx, run.save(), micros(now))
+        step.rewind(run)
+    wakeup_store.add(tx, run.save(), micros(now))
 
 
 def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
     """Abort the open maintenance of a schedule, if it has one."""
-    last = store.last_of_schedule(tx, schedule_id)
-    locked = None if last is None else orders.get(tx, last.id, KIND.name, [last.team_id])
+    last = maintenance_store.last_of_schedule(tx, schedule_id)
+    locked = None if last is None else order_store.get(tx, last.id, KIND.name, [last.team_id])
     if locked is not None and locked.status in OPEN:
         _act(MaintenanceRun(tx, locked, now), "abort", "its schedule")
 
 
-def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: bool = False) -> Operation:
+def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: bool = False) -> StoredOrder:
     before = run.progress.state
     if before == REACHED[action] or (before == "aborting" and action == "abort" and not force):
         return run.operation
@@ -200,12 +196,12 @@ def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: b
         run.withdraw_child("The maintenance was paused.")
         run.set_state("paused", "paused", f"Paused by {actor}.")
     elif action == "resume":
-        maintenance_step.rewind(run)
+        step.rewind(run)
         run.set_state("aborting" if run.progress.aborted_by else "running", "resumed", f"Resumed by {actor}.")
     else:
         _abort(run, actor, force=force)
     audit.note(run.tx, f"maintenance.{action}", run.operation.id, run.now, run.operation.team_id, force=force)
-    wakeup.add(run.tx, run.operation, micros(run.now))
+    wakeup_store.add(run.tx, run.operation, micros(run.now))
     return run.save()
 
 
@@ -217,7 +213,7 @@ def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
         node.reason = f"Check Ceph's noout flag, the HA maintenance mode of {node.name}, and its guests: {guests}."
         run.end(Outcome.CANCELLED, " ".join([f"Aborted by {actor} with nothing undone.", node.reason, *node.notes]))
     else:
-        maintenance_step.rewind(run)
+        step.rewind(run)
         run.set_state("aborting", "aborting", f"Aborted by {actor}; a running step ends first.")
 
 
@@ -228,7 +224,7 @@ def _find_agents(tx: Tx, person: Person, request: MaintenanceRequest) -> list[Ag
     named = request.team_id
     teams = [person.team_for("operator", "patch", named)] if named else person.teams_for("operator", "patch")
     known: dict[str, list[Agent]] = {}
-    for agent in agents.page(tx, teams, MAX_AGENTS, 0)[0]:
+    for agent in agent_store.page(tx, teams, MAX_AGENTS, 0)[0]:
         host = agent.hostname.lower()
         for name in {agent.id, host, host.partition(".")[0]} if agent.status != "revoked" else ():
             known.setdefault(name, []).append(agent)
@@ -247,15 +243,15 @@ def _find_agents(tx: Tx, person: Person, request: MaintenanceRequest) -> list[Ag
 
 def _until(request: MaintenanceRequest, now: datetime) -> str:
     try:
-        return request.until and stamp(order.parse_expiry(request.until, now, timedelta(0)))
+        return request.until and stamp(order_service.parse_expiry(request.until, now, timedelta(0)))
     except ValidationFailed as error:
         raise ValidationFailed(error.message.replace("expires_at", "until", 1), field="until") from None
 
 
 def _skipped_first(tx: Tx, nodes: list[MaintenanceNode], schedule_id: str) -> list[MaintenanceNode]:
     """Put the nodes first that the schedule's last run left out, so that a short window starves none."""
-    last = store.last_of_schedule(tx, schedule_id) if schedule_id else None
-    earlier = store.progress_of(last).nodes if last is not None else []
+    last = maintenance_store.last_of_schedule(tx, schedule_id) if schedule_id else None
+    earlier = maintenance_store.progress_of(last).nodes if last is not None else []
     rank = {node.agent_id: (node.state == "done", position) for position, node in enumerate(earlier)}
     return sorted(nodes, key=lambda node: rank.get(node.agent_id, (False, 0)))
 
@@ -277,10 +273,10 @@ def _check(run: MaintenanceRun) -> None:
 
 
 def _require_no_other(run: MaintenanceRun) -> None:
-    parent_order.lock(run.tx, run.operation.team_id)
+    parent.lock(run.tx, run.operation.team_id)
     wanted = {node.agent_id for node in run.progress.nodes}
-    for other in store.open_of_team(run.tx, run.operation.team_id):
-        progress = store.progress_of(other)
+    for other in maintenance_store.open_of_team(run.tx, run.operation.team_id):
+        progress = maintenance_store.progress_of(other)
         shared = [node.name for node in progress.nodes if node.agent_id in wanted]
         if shared and other.request["policy"]["mode"] == "apply":
             raise Conflict(

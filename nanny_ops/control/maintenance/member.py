@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.maintenance import order as maintenance_order
-from nanny_ops.control.maintenance import store
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.patching.availability import Availability, Obstacle
 from nanny_ops.control.patching.estimate import Place
@@ -62,10 +62,10 @@ def _read_fleet(run: MaintenanceRun) -> Availability:
     """Count only what other maintenances take down; by whole clusters, two of them would wait for each other."""
     team_id = run.operation.team_id
     fleet = Availability(run.tx, team_id, run.request.service_tags, run.now, placed=False, maintenances=False)
-    for other in store.open_of_team(run.tx, team_id):
+    for other in maintenance_store.open_of_team(run.tx, team_id):
         if other.id == run.operation.id or not (other.result or {})["scope"]:
             continue
-        progress = store.progress_of(other)
+        progress = maintenance_store.progress_of(other)
         for node in (node for node in progress.nodes if node.drained):
             down = [guest for guest in node.guests if guest.kind == "lxc" or guest.method == "stay"]
             for place in (progress.scope, host_key(node.agent_id)), *(_place(progress.scope, g) for g in down):

@@ -5,13 +5,13 @@ from datetime import datetime, timedelta
 from typing import Literal
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.fleet.store.patch_status_store import host_key
-from nanny_ops.control.maintenance import store
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
@@ -31,7 +31,7 @@ Task = NodeStep | Literal["start"]
 
 def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
     """Return a node's agent. Raises NotFound."""
-    agent = agents.get(run.tx, node.agent_id, [run.operation.team_id])
+    agent = agent_store.get(run.tx, node.agent_id, [run.operation.team_id])
     if agent is None:
         raise NotFound(f"The agent of {node.name} is no longer in this team.")
     return agent
@@ -42,12 +42,12 @@ def is_outdated(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     return GUARDED_DRAIN not in agent_of(run, node).features
 
 
-def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> Operation:
+def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder:
     """Return the order of a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
     parent = run.operation
     owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
     kind, request = _request(run, node, step)
-    child = order.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
+    child = order_service.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
     # The node counts the votes once more.
     guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss} if step == "reboot" else {}
     return replace(child, batch_id=parent.id, request={**child.request, **guard})
@@ -64,7 +64,7 @@ def remaining_seconds(run: MaintenanceRun, node: MaintenanceNode) -> int:
     agent, team_id = agent_of(run, node), run.operation.team_id
     place = agent.cluster_pk or agent.id, host_key(agent.id)
     estimates = estimate.load(run.tx, team_id, "apply", run.now, agent.id)
-    one_way = store.migration_seconds(run.tx, team_id, agent.id)
+    one_way = maintenance_store.migration_seconds(run.tx, team_id, agent.id)
     if one_way is None:
         moved = [guest for guest in node.guests if guest.target]
         one_way = sum(MIGRATION_SECONDS + guest.transfer_bytes // BYTES_PER_SECOND for guest in moved)

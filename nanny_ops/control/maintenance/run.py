@@ -6,12 +6,13 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.maintenance import plan, store
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.clock import micros, parse_stamp
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest, MaintenanceState, NodeState, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -20,12 +21,12 @@ from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 class MaintenanceRun:
     """Changes are made in memory and stored by :meth:`save`."""
 
-    def __init__(self, tx: Tx, operation: Operation, now: datetime) -> None:
+    def __init__(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Decode an order of the kind maintenance."""
-        self.tx, self.operation, self.now = tx, operation, now
-        self.request = msgspec.convert(operation.request, MaintenanceRequest)
-        self.progress = store.progress_of(operation)
-        self.reason = operation.reason
+        self.tx, self.operation, self.now = tx, order, now
+        self.request = msgspec.convert(order.request, MaintenanceRequest)
+        self.progress = maintenance_store.progress_of(order)
+        self.reason = order.reason
         self.dry = self.request.policy.mode != "apply"
         self.until = parse_stamp(self.request.until) if self.request.until else None
 
@@ -35,10 +36,10 @@ class MaintenanceRun:
         left = [node for node in self.progress.nodes if node.state in ("pending", "running")]
         return min(left, key=lambda node: node.step != "plan", default=None)
 
-    def child(self) -> Operation | None:
+    def child(self) -> StoredOrder | None:
         """Return the order of the current step, locked so that its agent cannot begin it meanwhile."""
         child_id = self.progress.child_id
-        return orders.get(self.tx, child_id, None, [self.operation.team_id]) if child_id else None
+        return order_store.get(self.tx, child_id, None, [self.operation.team_id]) if child_id else None
 
     def withdraw_child(self, reason: str) -> None:
         """Cancel the current step, unless it is a patch, reboot or restoration that has begun.
@@ -49,12 +50,12 @@ class MaintenanceRun:
         if child is None or child.status not in OPEN:
             return
         if child.status in NOT_STARTED or child.request.get("action") in ("check", "evacuate"):
-            operations.cancel(self.tx, child, reason, self.now)
+            lifecycle.cancel(self.tx, child, reason, self.now)
             self.progress.child_id = ""
 
     def evacuating_until(self, node: MaintenanceNode) -> int:
         """Return until when, in microseconds, a cancelled evacuation may be finishing its migrations; else 0."""
-        order = orders.find(self.tx, node.orders["evacuate"]) if "evacuate" in node.orders else None
+        order = order_store.find(self.tx, node.orders["evacuate"]) if "evacuate" in node.orders else None
         return (order.held_until if order else None) or 0
 
     def go(self, node: MaintenanceNode, step: NodeStep) -> None:
@@ -86,7 +87,7 @@ class MaintenanceRun:
 
     def end(self, outcome: Outcome, reason: str) -> None:
         """End the order; nodes that have not started are skipped, and downtime beyond the plan is named."""
-        reason = " ".join([reason, *plan.downtime(self.progress.nodes)])
+        reason = " ".join([reason, *maintenance_plan.downtime(self.progress.nodes)])
         for node in self.progress.nodes:
             if node.state in ("pending", "running"):
                 node.state = "failed" if node.drained else "skipped"
@@ -97,9 +98,7 @@ class MaintenanceRun:
         else:
             self.progress.state, status = "failed", Status.FAILED
         self.reason, self.progress.scope = reason, ""
-        self.operation = operations.move(
-            self.tx, self.operation, status, self.now, outcome=outcome.value, reason=reason
-        )
+        self.operation = lifecycle.move(self.tx, self.operation, status, self.now, outcome=outcome.value, reason=reason)
         self.emit("ended", outcome=outcome.value)
 
     def emit(self, event: str, node: MaintenanceNode | None = None, **more: Any) -> None:
@@ -110,14 +109,16 @@ class MaintenanceRun:
         detail = {"state": self.progress.state, "node": name, "step": node.step if node else "", "reason": self.reason}
         detail |= {"schedule_id": order.request["schedule_id"], **more}
         names = ", ".join(item.name for item in self.progress.nodes)[:255]
-        change_event = change.Change(f"maintenance.{event}", f"maintenance/{order.id}", order.id, names, name, detail)
-        change.emit(self.tx, change.Place(order.team_id, "", None, ""), [change_event], micros(self.now))
+        change_event = fleet_events.Change(
+            f"maintenance.{event}", f"maintenance/{order.id}", order.id, names, name, detail
+        )
+        fleet_events.emit(self.tx, fleet_events.Place(order.team_id, "", None, ""), [change_event], micros(self.now))
 
-    def save(self) -> Operation:
+    def save(self) -> StoredOrder:
         """Store the progress if it has changed, and return the order."""
         result = msgspec.to_builtins(self.progress)
         if (result, self.reason) != (self.operation.result, self.operation.reason):
-            self.operation = operations.change(
+            self.operation = lifecycle.change(
                 self.tx, self.operation, result=result, reason=self.reason, updated_at=micros(self.now)
             )
         return self.operation

@@ -12,18 +12,17 @@ from datetime import datetime, timedelta
 
 import msgspec
 
-from nanny_ops.control.maintenance import guest as guests
-from nanny_ops.control.maintenance import member as members
-from nanny_ops.control.maintenance import order as orders
-from nanny_ops.control.maintenance import plan, store
+from nanny_ops.control.maintenance import guest, member
+from nanny_ops.control.maintenance import order as maintenance_order
+from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel, package
-from nanny_ops.control.patching.store import patch_store as patches
-from nanny_ops.control.rollouts.store import rollout_store as rollouts
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.drain import ClusterReading, Gate
@@ -60,7 +59,7 @@ def advance(run: MaintenanceRun) -> datetime | None:
     """Advance until a step must wait; return the latest time for the next call."""
     _handle_window_end(run)
     if run.progress.state == "paused" and run.node is not None:
-        guests.locate(run, run.node)
+        guest.locate(run, run.node)
     next_at = None
     while next_at is None and run.progress.state in ("running", "aborting"):
         node = run.node
@@ -105,14 +104,14 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         run.go(node, "settle")
     if (not_before := max(run.progress.retry_at, run.evacuating_until(node))) > micros(run.now):
         return min(from_micros(not_before), run.now + MAX_RETRY)
-    latest = orders.latest_start(run, node)
+    latest = maintenance_order.latest_start(run, node)
     if latest is not None and latest <= run.now:
         if node.drained:
             run.go(node, "settle")
         else:
             run.finish_node(node, "skipped", NO_TIME)
         return None
-    if node.step == "check" and (reason := members.busy_reason(run, node) or _hold_cluster(run, node)):
+    if node.step == "check" and (reason := member.busy_reason(run, node) or _hold_cluster(run, node)):
         run.reason = f"{node.name}: waiting. {reason}"
         return run.now + 3 * MIN_RETRY
     _place(run, node, latest)
@@ -121,9 +120,11 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
 
 def _hold_cluster(run: MaintenanceRun, node: MaintenanceNode) -> str:
     """Keep other maintenances and rollouts out of a node's cluster; return why that is not possible now."""
-    agent, parent = orders.agent_of(run, node), run.operation
+    agent, parent = maintenance_order.agent_of(run, node), run.operation
     scope = agent.cluster_pk or agent.id
-    if scope in store.busy_scopes(run.tx, parent.team_id, parent.id) or rollouts.is_busy(run.tx, scope):
+    if scope in maintenance_store.busy_scopes(run.tx, parent.team_id, parent.id) or rollout_store.is_busy(
+        run.tx, scope
+    ):
         return "Another maintenance or a rollout is working in its cluster."
     run.progress.scope = scope
     return ""
@@ -136,10 +137,10 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
         else max(MAX_READING_AGE, timedelta(seconds=run.request.wait_seconds))
     )
     expires = min(run.now + wait, latest or run.now + wait)
-    task: orders.Task = "start" if run.progress.start == "due" else node.step
-    child = replace(orders.draft(run, node, task), expires_at=micros(expires))
+    task: maintenance_order.Task = "start" if run.progress.start == "due" else node.step
+    child = replace(maintenance_order.draft(run, node, task), expires_at=micros(expires))
     once = node.step in ("patch", "reboot")  # the other steps read, or do only what is still to be done
-    child = order.place_step(run.tx, child, node.agent_id, run.now) if once else operations.create(run.tx, child)
+    child = order_service.place_step(run.tx, child, node.agent_id, run.now) if once else lifecycle.create(run.tx, child)
     run.progress.child_id = node.orders[node.step] = child.id
     node.state, node.drained = "running", node.drained or node.step == "evacuate"
     if not run.progress.retry_at:
@@ -147,11 +148,11 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
         run.emit("step", node, operation_id=child.id)
 
 
-def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     never_started = child.outcome == Outcome.EXPIRED and child.started_at is None
     action = child.request.get("action")
     if action not in (None, "check") and (body := (child.result or {}).get("reading")):
-        node.guests = plan.locate(node.guests, msgspec.convert(body, ClusterReading))
+        node.guests = maintenance_plan.locate(node.guests, msgspec.convert(body, ClusterReading))
     if action == "start":  # if it has failed, the restoration tries again and reports it
         run.progress.start = "tried"
         run.go(node, "settle")
@@ -172,8 +173,8 @@ def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: Operation)
         run.halt(node, f"{child.id} ended as {child.outcome}. {child.reason}".strip())
 
 
-def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
-    report = (patches.report_of(run.tx, child.id) or {}) if child.kind == "patch" else {}
+def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
+    report = (patch_store.report_of(run.tx, child.id) or {}) if child.kind == "patch" else {}
     if child.kind == "patch":
         node.package_count = (child.result or {}).get("package_count")
         node.reboot_required = report.get("reboot_required")
@@ -185,7 +186,7 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation
         case "scan" if run.dry:
             closed = _describe(node.gates)
             run.finish_node(node, "failed" if closed else "done", closed)
-        case "scan" if node.package_count == 0 and not orders.needs_reboot(run, node):
+        case "scan" if node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
             node.guests, node.kept_stopped, node.notes = [], [], []
             left = package.describe_left(run.tx, child.agent_id, child.target)
             run.finish_node(node, "done", f"Nothing can be installed. {left}" if left else "It is up to date.")
@@ -193,11 +194,11 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation
             run.go(node, "check")
         case "evacuate":
             if not (child.result or {}).get("reading"):
-                node.guests = [plan.moved(guest) for guest in node.guests]
+                node.guests = [maintenance_plan.moved(guest) for guest in node.guests]
             run.go(node, "confirm")
         case "patch":
             node.patched = True
-            run.go(node, "confirm" if orders.needs_reboot(run, node) else "settle")
+            run.go(node, "confirm" if maintenance_order.needs_reboot(run, node) else "settle")
         case "reboot":
             node.rebooted, node.reboot_required = True, False
             run.go(node, "settle")
@@ -206,7 +207,7 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: Operation
             run.go(node, "verify")
 
 
-def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation) -> None:
+def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     if not (body := (child.result or {}).get("reading")):
         run.halt(node, "The agent has sent no reading of the cluster.")
         return
@@ -216,8 +217,8 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: Operation
         return
     reading = msgspec.convert(body, ClusterReading)
     rebooting, allow_loss = run.request.reboot != "never", run.request.allow_quorum_loss
-    cluster = plan.cluster_gates(reading, rebooting=rebooting, allow_quorum_loss=allow_loss)
-    node.gates = [*cluster, *guests.update(run, node, reading), members.evaluate_gate(run, node)]
+    cluster = maintenance_plan.cluster_gates(reading, rebooting=rebooting, allow_quorum_loss=allow_loss)
+    node.gates = [*cluster, *guest.update(run, node, reading), member.evaluate_gate(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
     if closed and node.step == "plan":  # it needs other options, so there is nothing to resume
         run.finish_node(node, "failed", _describe(closed))
@@ -238,15 +239,15 @@ def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
     rebooted = node.step == "reboot" or (node.step, progress.state) == ("settle", "paused")
     if not rebooted or not progress.interrupted or progress.start or (child is not None and child.status in OPEN):
         return
-    if not orders.is_outdated(run, node):
-        order = replace(orders.draft(run, node, "start"), expires_at=micros(run.now + LATE_BOOT))
-        progress.start, node.orders["settle"] = "tried", operations.create(run.tx, order).id
+    if not maintenance_order.is_outdated(run, node):
+        order = replace(maintenance_order.draft(run, node, "start"), expires_at=micros(run.now + LATE_BOOT))
+        progress.start, node.orders["settle"] = "tried", lifecycle.create(run.tx, order).id
 
 
 def _must_start(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     """Return whether guests that the reboot has stopped would stay down for a gate."""
     down = any(guest.vmid in run.progress.interrupted and not guest.running for guest in node.guests)
-    return down and node.step == "settle" and not run.progress.start and not orders.is_outdated(run, node)
+    return down and node.step == "settle" and not run.progress.start and not maintenance_order.is_outdated(run, node)
 
 
 def _stops(run: MaintenanceRun, node: MaintenanceNode, found: Gate) -> bool:
@@ -266,15 +267,15 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
             run.go(node, "evacuate")
         case "confirm" if not node.patched:
             run.go(node, "patch")
-        case "confirm" if orders.needs_reboot(run, node):
-            running = {guest.vmid for guest in plan.running_here(reading)}
+        case "confirm" if maintenance_order.needs_reboot(run, node):
+            running = {guest.vmid for guest in maintenance_plan.running_here(reading)}
             run.progress.interrupted = sorted(running.union(run.progress.interrupted))
             run.go(node, "reboot")
         case "confirm":
             run.go(node, "settle")
         case "settle":
             run.go(node, "restore")
-        case _ if node.patched and not orders.needs_reboot(run, node):
+        case _ if node.patched and not maintenance_order.needs_reboot(run, node):
             _finish_patched(run, node)
         case _:
             left = "The reboot was left out." if node.patched else "The patch was not completed."
@@ -284,7 +285,7 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
 def _finish_patched(run: MaintenanceRun, node: MaintenanceNode) -> None:
     """End a node that has its guests back; it is done only if it runs the kernel that it was rebooted for."""
     reboot = order_store.find(run.tx, node.orders["reboot"]) if node.rebooted else None
-    state, problem = kernel.verify(orders.agent_of(run, node), reboot)
+    state, problem = kernel.verify(maintenance_order.agent_of(run, node), reboot)
     if state == "unknown" and not run.progress.aborted_by:
         _wait(run, node, problem)
     else:

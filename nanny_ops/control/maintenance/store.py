@@ -9,7 +9,7 @@ from sqlalchemy import bindparam, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceState
 from nanny_ops.protocol.operation import OPEN
 
@@ -40,14 +40,14 @@ class Progress:
     start: Literal["", "due", "tried"] = ""
 
 
-def progress_of(operation: Operation) -> Progress:
+def progress_of(order: StoredOrder) -> Progress:
     """Decode the progress of a maintenance."""
-    return msgspec.convert(operation.result, Progress)
+    return msgspec.convert(order.result, Progress)
 
 
-def open_of_team(tx: Tx, team_id: str) -> list[Operation]:
+def open_of_team(tx: Tx, team_id: str) -> list[StoredOrder]:
     """Return a team's maintenances that have not ended."""
-    return [Operation(**row._mapping) for row in tx.connection.execute(_OPEN, {"team": team_id})]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(_OPEN, {"team": team_id})]
 
 
 def busy_scopes(tx: Tx, team_id: str, without: str = "") -> set[str]:
@@ -55,12 +55,12 @@ def busy_scopes(tx: Tx, team_id: str, without: str = "") -> set[str]:
     return {row.scope for row in tx.connection.execute(_SCOPES, {"team": team_id}) if row.id != without} - {""}
 
 
-def last_of_schedule(tx: Tx, schedule_id: str) -> Operation | None:
+def last_of_schedule(tx: Tx, schedule_id: str) -> StoredOrder | None:
     """Find the newest maintenance that a schedule has started."""
     chosen = operations.c.agent_id.is_(None) & KIND & (operations.c.request["schedule_id"].as_string() == schedule_id)
     newest = select(operations).where(chosen).order_by(operations.c.created_at.desc()).limit(1)
     row = tx.connection.execute(newest).first()
-    return None if row is None else Operation(**row._mapping)
+    return None if row is None else StoredOrder(**row._mapping)
 
 
 def migration_seconds(tx: Tx, team_id: str, agent_id: str) -> int | None:

@@ -6,8 +6,9 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control
-from nanny_ops.control.notifications import message, outbox, sender, store
-from nanny_ops.control.notifications import target as service
+from nanny_ops.control.notifications import message, outbox, sender
+from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.protocol.notification import (
     DeliveryStatus,
     NotificationChange,
@@ -29,21 +30,27 @@ async def create_notification_target(
     """Add a target. The URL is never shown again, and a generated secret only here. Needs the role admin."""
     person.team_for("admin", named=body.team_id)
     endpoint = await sender.check(body.url)
-    return await control.database.write(lambda tx: service.create(tx, person, body, endpoint, control.clock()))
+    return await control.database.write(
+        lambda tx: notification_target.create(tx, person, body, endpoint, control.clock())
+    )
 
 
 @router.get("")
 async def list_notification_targets(person: AsPerson, control: Control, paging: Paging) -> Listed[NotificationTarget]:
     """List targets by name."""
-    rows = await control.database.read(lambda tx: store.of_teams(tx, person.teams))
+    rows = await control.database.read(lambda tx: notification_store.of_teams(tx, person.teams))
     shown = rows[paging.offset : paging.offset + paging.limit]
-    return paging.of(await control.database.read(lambda tx: [service.to_response(tx, row) for row in shown]), len(rows))
+    return paging.of(
+        await control.database.read(lambda tx: [notification_target.to_response(tx, row) for row in shown]), len(rows)
+    )
 
 
 @router.get("/{target}")
 async def get_notification_target(target: str, person: AsPerson, control: Control) -> NotificationTarget:
     """Show a target."""
-    return await control.database.read(lambda tx: service.to_response(tx, service.visible(tx, person, target)))
+    return await control.database.read(
+        lambda tx: notification_target.to_response(tx, notification_target.visible(tx, person, target))
+    )
 
 
 @router.patch("/{target}", responses=CONFLICT)
@@ -51,10 +58,10 @@ async def change_notification_target(
     target: str, body: NotificationChange, person: AsPerson, control: Control
 ) -> NotificationTarget:
     """Change a target. Needs the role admin."""
-    await control.database.read(lambda tx: service.writable(tx, person, target))
+    await control.database.read(lambda tx: notification_target.writable(tx, person, target))
     endpoint = await sender.check(body.url) if body.url else None
     changed = await control.database.write(
-        lambda tx: service.change(tx, person, target, body, endpoint, control.clock())
+        lambda tx: notification_target.change(tx, person, target, body, endpoint, control.clock())
     )
     control.bus.wake()
     return changed
@@ -63,14 +70,14 @@ async def change_notification_target(
 @router.delete("/{target}")
 async def delete_notification_target(target: str, person: AsPerson, control: Control) -> NotificationTarget:
     """Delete a target with its pending messages. Needs the role admin."""
-    return await control.database.write(lambda tx: service.remove(tx, person, target, control.clock()))
+    return await control.database.write(lambda tx: notification_target.remove(tx, person, target, control.clock()))
 
 
 @router.post("/{target}/test")
 async def send_test_notification(target: str, person: AsPerson, control: Control) -> NotificationDelivery:
     """Send a test message now, without retries; ``status`` shows whether it was accepted. Needs the role admin."""
     now = control.clock()
-    row = await control.database.read(lambda tx: service.writable(tx, person, target))
+    row = await control.database.read(lambda tx: notification_target.writable(tx, person, target))
     await control.database.write(lambda tx: audit.note(tx, "notification.test", row.id, now, row.team_id))
     sample = message.sample(row.name, now)
     error = await outbox.attempt(control.database, row, sample, now)
@@ -87,7 +94,7 @@ async def send_test_notification(target: str, person: AsPerson, control: Control
 @router.post("/{target}/retry")
 async def retry_notifications(target: str, person: AsPerson, control: Control) -> NotificationTarget:
     """Send the failed and pending messages now. Needs the role admin."""
-    changed = await control.database.write(lambda tx: service.retry(tx, person, target, control.clock()))
+    changed = await control.database.write(lambda tx: notification_target.retry(tx, person, target, control.clock()))
     control.bus.wake()
     return changed
 
@@ -98,6 +105,8 @@ async def list_notification_deliveries(
 ) -> Listed[NotificationDelivery]:
     """List the messages of the last 30 days, newest first."""
     found, total = await control.database.read(
-        lambda tx: store.page(tx, service.visible(tx, person, target).id, paging.limit, paging.offset, status)
+        lambda tx: notification_store.page(
+            tx, notification_target.visible(tx, person, target).id, paging.limit, paging.offset, status
+        )
     )
     return paging.of([outbox.to_response(delivery) for delivery in found], total)

@@ -11,9 +11,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance.store import progress_of
-from nanny_ops.control.notifications import rule, store
+from nanny_ops.control.notifications import rule
+from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.rule import Record
-from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -34,7 +35,7 @@ def of_event(tx: Tx, event: Event) -> Notification:
     subject = " ".join(filter(None, [record["kind"], outcome and f"({outcome})"]))
     facts = {"cluster": record["cluster_name"], "object": record["object"], **detail, "time": record["at"]}
     lines = [f"{name}: {_value(value)}" for name, value in facts.items() if value and name not in OMITTED]
-    guest = store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
+    guest = notification_store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
     title = f"{_subject(record, guest)}: {subject.replace('.', ' ').replace('_', ' ')}"
     message = _message(event.kind, record["at"], rule.severity(record), title, [detail.get("reason") or "", *lines])
     return replace(message, data={"seq": event.seq, **record})
@@ -46,12 +47,12 @@ def digest(tx: Tx, event: Event) -> Notification | None:
     detail = record["detail"]
     ids = [key for key in (record["id"], *map(detail.get, ("rollout_id", "maintenance_id"))) if key]
     since = micros(parse_stamp(detail["start"])) if detail.get("start") else 0
-    found = store.child_orders(tx, event.team_id, ids, since, event.at)
+    found = notification_store.child_orders(tx, event.team_id, ids, since, event.at)
     if not found and event.kind == "rollout.waiting":
         return None
     counts = Counter(map(_result, found))
     problems = [order for order in found if _result(order) != "succeeded"]
-    parents = orders.get_many(tx, ids).values()
+    parents = order_store.get_many(tx, ids).values()
     unfinished = any(parent.outcome not in GOOD for parent in parents)
     reasons = [detail.get("reason") or "", *(parent.reason for parent in parents)]
     nodes = [node for parent in parents if parent.kind == "maintenance" for node in progress_of(parent).nodes]

@@ -11,7 +11,7 @@ import structlog
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.notifications import store
+from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
@@ -67,7 +67,7 @@ class Notifier:
     async def _round(self) -> float:
         """Fill the queues and start what is due; return the seconds until the next round."""
         seconds = MAX_SLEEP
-        for target_id, not_before, unread in await self.database.read(store.with_work):
+        for target_id, not_before, unread in await self.database.read(notification_store.with_work):
             from nanny_ops.control.notifications import outbox  # not loaded without targets
 
             if unread:

@@ -13,8 +13,9 @@ import structlog
 
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.fleet_events import subject
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.notifications import message, rule, sender, store
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.notifications import message, rule, sender
+from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Delivery, Target
 from nanny_ops.control.notifications.target import endpoint_of
 from nanny_ops.errors import NannyError
@@ -35,8 +36,8 @@ REJECTED = frozenset({400, 410, 413, 415, 422})
 
 def collect(tx: Tx, target_id: str, now: datetime) -> None:
     """Queue messages for the next events that a target has not read."""
-    target = store.get(tx, target_id)
-    if target is None or not (found := events.after(tx, target.last_seq, READ_BATCH, subject(target.team_id))):
+    target = notification_store.get(tx, target_id)
+    if target is None or not (found := event_store.after(tx, target.last_seq, READ_BATCH, subject(target.team_id))):
         return
     messages = []
     for event in found:
@@ -44,36 +45,38 @@ def collect(tx: Tx, target_id: str, now: datetime) -> None:
             messages.append(message.of_event(tx, event))
         if rule.wants_digest(target, event.payload["record"]) and (digest := message.digest(tx, event)):
             messages.append(digest)
-    store.enqueue(tx, target.id, [asdict(item) for item in messages], micros(now))
-    store.change(tx, target, last_seq=found[-1].seq)
+    notification_store.enqueue(tx, target.id, [asdict(item) for item in messages], micros(now))
+    notification_store.change(tx, target, last_seq=found[-1].seq)
 
 
 def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]] | None:
     """Acquire the lease of a target and return what to send; None if nothing is due."""
-    target = store.get(tx, target_id)
+    target = notification_store.get(tx, target_id)
     if target is None or not target.enabled or target.not_before > micros(now):
         return None
-    if not (due := store.pending(tx, target.id, COMBINED if target.type == "apprise" else 1)):
+    if not (due := notification_store.pending(tx, target.id, COMBINED if target.type == "apprise" else 1)):
         return None
-    return store.change(tx, target, claim=secrets.token_hex(16), not_before=_after(now, LEASE)), due
+    return notification_store.change(tx, target, claim=secrets.token_hex(16), not_before=_after(now, LEASE)), due
 
 
 def record(tx: Tx, claimed: Target, attempted: Sequence[Delivery], error: NannyError | None, now: datetime) -> None:
     """Store the outcome of an attempt and end the lease, unless another control plane has taken it."""
-    target = store.get(tx, claimed.id)
+    target = notification_store.get(tx, claimed.id)
     if target is None or target.claim != claimed.claim:
         return
     if error is None:
-        store.record_attempt(tx, attempted, status="sent", error="", sent_at=micros(now))
+        notification_store.record_attempt(tx, attempted, status="sent", error="", sent_at=micros(now))
         pause = MIN_INTERVAL if target.type == "apprise" else 0
-        store.change(tx, target, claim="", not_before=_after(now, pause), last_sent_at=micros(now), last_error="")
+        notification_store.change(
+            tx, target, claim="", not_before=_after(now, pause), last_sent_at=micros(now), last_error=""
+        )
         return
     rejected = error.details.get("status") in REJECTED
-    store.record_attempt(tx, attempted, status="failed" if rejected else "pending", error=error.message)
-    store.give_up(tx, target.id, micros(now - GIVE_UP), error.message)
+    notification_store.record_attempt(tx, attempted, status="failed" if rejected else "pending", error=error.message)
+    notification_store.give_up(tx, target.id, micros(now - GIVE_UP), error.message)
     backoff = FIRST_RETRY * 2 ** min(attempted[0].attempts, 10) * random.uniform(0.8, 1)  # noqa: S311  jitter
     wait = 0 if rejected else min(MAX_RETRY, max(backoff, error.details.get("retry_after", 0)))
-    store.change(tx, target, claim="", not_before=_after(now, wait), last_error=error.message)
+    notification_store.change(tx, target, claim="", not_before=_after(now, wait), last_error=error.message)
 
 
 async def deliver(database: Database, target_id: str, clock: Callable[[], datetime]) -> bool:

@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.notifications import store
+from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -72,4 +72,4 @@ def _is_change(tx: Tx, target: Target, record: Record, level: Severity) -> bool:
     else:  # each run is an object of its own
         subject = [detail.get("schedule_id") or record["name"] or record["object"], detail.get("check")]
     key = hashlib.sha256(repr([kind, *subject]).encode()).hexdigest()
-    return store.set_failing(tx, target.id, key, failing=level != "success")
+    return notification_store.set_failing(tx, target.id, key, failing=level != "success")

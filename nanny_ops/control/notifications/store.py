@@ -14,7 +14,7 @@ from nanny_ops.control.db.tables.notification import notification_targets as tar
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.db.tables.schedule import offline_orders
 from nanny_ops.control.db.transaction import total_of
-from nanny_ops.control.patching.store import unprotected_store as unprotected
+from nanny_ops.control.patching.store import unprotected_store
 
 _UNREAD = exists().where(events.c.subject == "fleet:" + targets.c.team_id, events.c.seq > targets.c.last_seq)
 _QUEUED = exists().where(deliveries.c.target_id == targets.c.id, deliveries.c.status == "pending")
@@ -151,7 +151,7 @@ def child_orders(tx: Tx, team_id: str, parents: Collection[str], since: int, unt
     )
     columns = operations.c["id", "kind", "target", "status", "outcome", "reason"]
     query = select(*columns, operations.c.request["mode"].as_string().label("mode"), agents.c.hostname, _GUEST)
-    query = query.add_columns(unprotected.CAUSE.label("unprotected"))
+    query = query.add_columns(unprotected_store.CAUSE.label("unprotected"))
     query = query.join_from(operations, agents, agents.c.id == operations.c.agent_id).where(
         operations.c.team_id == team_id,
         operations.c.id.in_(children),

@@ -14,8 +14,9 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.activity.event import ENDS
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import KINDS
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.notifications import rule, sender, store
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.notifications import rule, sender
+from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.support import secret_box
@@ -36,13 +37,13 @@ def create(
     if not NAME.fullmatch(request.name):
         raise ValidationFailed("name: use up to 64 letters, digits, spaces and . @ - _, such as on-call.", field="name")
     tx.lock(f"notification targets {team_id}")
-    names = [other.name for other in store.of_teams(tx, [team_id])]
+    names = [other.name for other in notification_store.of_teams(tx, [team_id])]
     if request.name in names:
         raise RecordExists(f"A target named '{request.name}' exists; change it or choose another name.", field="name")
     if len(names) >= MAX_TARGETS:
         raise Conflict(f"A team can have {MAX_TARGETS} notification targets; remove one first.")
     target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, created_at=micros(now))
-    store.add(tx, target)
+    notification_store.add(tx, target)
     audit.note(tx, "notification.create", target.id, now, team_id, name=target.name, address=endpoint.address)
     return _apply(tx, target, request, endpoint)
 
@@ -60,7 +61,7 @@ def change(
 def retry(tx: Tx, person: Person, key: str, now: datetime) -> NotificationTarget:
     """Queue the failed messages again, and end the pause after a failure. Raises NotFound, Forbidden."""
     target = writable(tx, person, key)
-    store.requeue(tx, target.id, micros(now))
+    notification_store.requeue(tx, target.id, micros(now))
     audit.note(tx, "notification.retry", target.id, now, target.team_id)
     return _apply(tx, target, NotificationChange(), None)
 
@@ -68,17 +69,17 @@ def retry(tx: Tx, person: Person, key: str, now: datetime) -> NotificationTarget
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> NotificationTarget:
     """Delete a target with its queue. Raises NotFound, Forbidden."""
     removed = to_response(tx, writable(tx, person, key))
-    store.remove(tx, removed.id)
+    notification_store.remove(tx, removed.id)
     audit.note(tx, "notification.remove", removed.id, now, removed.team_id, name=removed.name)
     return removed
 
 
 def visible(tx: Tx, person: Person, key: str) -> Target:
     """Return a target by id or name. Raises NotFound, and ValidationFailed if several teams have the name."""
-    found = [target for target in store.of_teams(tx, person.teams) if key in {target.id, target.name}]
+    found = [target for target in notification_store.of_teams(tx, person.teams) if key in {target.id, target.name}]
     if len(found) > 1:
         found = [target for target in found if target.team_id == person.team_for("viewer", "read")]
-    if not found or (target := store.get(tx, found[0].id)) is None:
+    if not found or (target := notification_store.get(tx, found[0].id)) is None:
         raise NotFound(f"There is no notification target {key[:64]!r}.")
     return target
 
@@ -110,7 +111,7 @@ def to_response(tx: Tx, target: Target) -> NotificationTarget:
         events=target.events,
         enabled=target.enabled,
         created_at=stamp(from_micros(target.created_at)),
-        pending=store.page(tx, target.id, 1, 0, "pending")[1],
+        pending=notification_store.page(tx, target.id, 1, 0, "pending")[1],
         last_sent_at=stamp_micros(target.last_sent_at),
         last_error=target.last_error,
     )
@@ -124,8 +125,8 @@ def _apply(
     given = {"rules": request.rules, "events": request.events, "enabled": request.enabled}
     values: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
     if request.enabled and not target.enabled:
-        values["last_seq"] = events.last_seq(tx)
-    target = store.change(tx, target, not_before=target.not_before if target.claim else 0, **values)
+        values["last_seq"] = event_store.last_seq(tx)
+    target = notification_store.change(tx, target, not_before=target.not_before if target.claim else 0, **values)
     generated = None
     if endpoint or request.secret:
         target, generated = _set_endpoint(tx, target, endpoint or endpoint_of(tx, target), request.secret or "")
@@ -144,7 +145,7 @@ def _set_endpoint(tx: Tx, target: Target, endpoint: Endpoint, secret: str) -> tu
         secret = generated = sender.new_secret()
     sender.signing_key(secret)
     sealed = secret_box.seal(tx, PURPOSE, target.id, json.dumps([endpoint.url, secret]).encode()).hex()
-    return store.change(tx, target, type=endpoint.type, address=endpoint.address, sealed=sealed), generated
+    return notification_store.change(tx, target, type=endpoint.type, address=endpoint.address, sealed=sealed), generated
 
 
 def _check_pattern(pattern: str) -> None:

@@ -11,12 +11,12 @@ from typing import Any
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.orders.store import breaker_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.orders.store import breaker_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agent import BreakerState
 from nanny_ops.protocol.clock import from_micros, micros, stamp
@@ -46,27 +46,27 @@ class Pause:
     pause: timedelta = timedelta(minutes=15)
 
 
-def record_result(tx: Tx, operation: Operation, now: datetime) -> None:
+def record_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Count the end of a started patch: a technical failure increments its agent's count, anything else resets it."""
-    if operation.kind != "patch" or operation.started_at is None or operation.outcome == Outcome.CANCELLED:
+    if order.kind != "patch" or order.started_at is None or order.outcome == Outcome.CANCELLED:
         return
-    store.lock(tx, operation.agent_id)
-    known = store.get(tx, operation.agent_id)
-    if operation.outcome in TECHNICAL:
+    breaker_store.lock(tx, order.agent_id)
+    known = breaker_store.get(tx, order.agent_id)
+    if order.outcome in TECHNICAL:
         failures = 1 if known is None else known.failures + 1
-        reason = f"{operation.outcome}: {operation.reason}"[:REASON_CAP]
+        reason = f"{order.outcome}: {order.reason}"[:REASON_CAP]
         opened = None if known is None else known.opened_at
-        row = store.Breaker(operation.agent_id, operation.team_id, failures, reason, micros(now), opened)
-        store.put(tx, row, known=known is not None)
+        row = breaker_store.Breaker(order.agent_id, order.team_id, failures, reason, micros(now), opened)
+        breaker_store.put(tx, row, known=known is not None)
     elif known is not None:
-        _close(tx, known, now, by=operation.id)
+        _close(tx, known, now, by=order.id)
 
 
-def sweep(tx: Tx, rest: Pause, now: datetime) -> list[store.Breaker]:
+def sweep(tx: Tx, rest: Pause, now: datetime) -> list[breaker_store.Breaker]:
     """Emit one event for each newly paused node, and return the nodes."""
-    found = store.unannounced(tx, rest.failures, SWEEP)
+    found = breaker_store.unannounced(tx, rest.failures, SWEEP)
     for row in found:
-        store.put(tx, replace(row, opened_at=micros(now)), known=True)
+        breaker_store.put(tx, replace(row, opened_at=micros(now)), known=True)
         until = stamp(from_micros(row.failed_at) + rest.pause)
         detail = {"failures": row.failures, "reason": row.reason, "until": until}
         _emit(tx, row, "node.resting", now, **detail)
@@ -74,9 +74,9 @@ def sweep(tx: Tx, rest: Pause, now: datetime) -> list[store.Breaker]:
     return found
 
 
-def wait_reason(tx: Tx, operation: Operation, rest: Pause, busy: bool, now: datetime) -> str:
+def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: datetime) -> str:
     """Return why a batch order must wait for its node, or an empty string. ``busy``: another order runs there."""
-    row = store.get(tx, operation.agent_id) if operation.batch_id else None
+    row = breaker_store.get(tx, order.agent_id) if order.batch_id else None
     if row is None or row.failures < rest.failures:
         return ""
     until = from_micros(row.failed_at) + rest.pause
@@ -88,7 +88,7 @@ def wait_reason(tx: Tx, operation: Operation, rest: Pause, busy: bool, now: date
 
 def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Mapping[str, BreakerState]:
     """Return, by agent, the reason for each of these agents' nodes that is paused or being retried."""
-    found = store.get_many(tx, ids)
+    found = breaker_store.get_many(tx, ids)
     return {
         key: BreakerState(
             failures=row.failures,
@@ -101,31 +101,31 @@ def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Ma
     }
 
 
-def resume(tx: Tx, person: Person, agent_id: str, now: datetime) -> agents.Agent:
+def resume(tx: Tx, person: Person, agent_id: str, now: datetime) -> agent_store.Agent:
     """End an agent's pause. Idempotent. Raises NotFound, Forbidden."""
-    agent = agents.get(tx, agent_id, person.teams)
+    agent = agent_store.get(tx, agent_id, person.teams)
     if agent is None:
         raise NotFound(f"There is no agent '{agent_id[:64]}'.")
     person.require(agent.team_id, "operator", "patch")
-    store.lock(tx, agent.id)
-    if (row := store.get(tx, agent.id)) is not None:
+    breaker_store.lock(tx, agent.id)
+    if (row := breaker_store.get(tx, agent.id)) is not None:
         _close(tx, row, now, by=person.id)
         audit.note(tx, "agent.resume", agent.id, now, agent.team_id, failures=row.failures)
     return agent
 
 
-def _close(tx: Tx, row: store.Breaker, now: datetime, *, by: str) -> None:
+def _close(tx: Tx, row: breaker_store.Breaker, now: datetime, *, by: str) -> None:
     """Reset the failure count; if the pause was announced, emit an event that names who ended it."""
-    store.reset(tx, row.agent_id)
+    breaker_store.reset(tx, row.agent_id)
     if row.opened_at is not None:
         _emit(tx, row, "node.resumed", now, failures=row.failures, by=by)
 
 
-def _emit(tx: Tx, row: store.Breaker, kind: str, now: datetime, **detail: Any) -> None:
-    agent = agents.get_many(tx, [row.agent_id])[row.agent_id]
+def _emit(tx: Tx, row: breaker_store.Breaker, kind: str, now: datetime, **detail: Any) -> None:
+    agent = agent_store.get_many(tx, [row.agent_id])[row.agent_id]
     name = agent.hostname.partition(".")[0]
     scope = agent.cluster_pk or agent.id
-    cluster = inventory.cluster_name(tx, scope)
-    where = change.Place(row.team_id, scope, agent.cluster_pk, cluster)
-    event = change.Change(kind, f"node/{name}", name=name, node=name, detail={"agent_id": agent.id, **detail})
-    change.emit(tx, where, [event], micros(now))
+    cluster = inventory_store.cluster_name(tx, scope)
+    where = fleet_events.Place(row.team_id, scope, agent.cluster_pk, cluster)
+    event = fleet_events.Change(kind, f"node/{name}", name=name, node=name, detail={"agent_id": agent.id, **detail})
+    fleet_events.emit(tx, where, [event], micros(now))

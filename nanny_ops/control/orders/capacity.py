@@ -11,13 +11,11 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.breaker import Pause
-from nanny_ops.control.orders.store import capacity_store as store
-from nanny_ops.control.orders.store import lease_store as targets
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import capacity_store, lease_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import micros
 
@@ -55,20 +53,20 @@ class Wait:
     bound: str
 
 
-def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, queued_since: int) -> Wait | None:
+def wait(tx: Tx, operation: StoredOrder, bounds: Bounds, now: datetime, queued_since: int) -> Wait | None:
     """Return why a patch must wait although its target is free; None if it may begin.
 
     On PostgreSQL this locks the cluster until the transaction ends, so that two orders cannot take the last slot.
     """
     if operation.kind != "patch":
         return None
-    at, scope = micros(now), store.scope_of(tx, operation.agent_id)
-    targets.lock_target(tx, scope, "capacity")
-    running = [order for order in store.running(tx, scope, at) if order.id != operation.id]
+    at, scope = micros(now), capacity_store.scope_of(tx, operation.agent_id)
+    lease_store.lock_target(tx, scope, "capacity")
+    running = [order for order in capacity_store.running(tx, scope, at) if order.id != operation.id]
     on_node = [order for order in running if order.agent_id == operation.agent_id]
     if reason := breaker.wait_reason(tx, operation, bounds.rest, bool(on_node), now):
         return Wait(reason, MAX_DELAY, "rest")
-    older = _older(tx, operation, running, store.list_queued(tx, scope, at, queued_since), bounds, now)
+    older = _older(tx, operation, running, capacity_store.list_queued(tx, scope, at, queued_since), bounds, now)
     return (
         _full(
             "node",
@@ -82,23 +80,25 @@ def wait(tx: Tx, operation: Operation, bounds: Bounds, now: datetime, queued_sin
     )
 
 
-def next_waiting(tx: Tx, ended: Operation, now: datetime, queued_since: int) -> list[Operation]:
+def next_waiting(tx: Tx, ended: StoredOrder, now: datetime, queued_since: int) -> list[StoredOrder]:
     """Return the oldest waiting orders in the cluster of an ended patch, which has freed a slot."""
     if ended.kind != "patch":
         return []
-    scope, at = store.scope_of(tx, ended.agent_id), micros(now)
-    taken = {_place(order) for order in store.running(tx, scope, at)}
-    return [order for order in store.list_queued(tx, scope, at, queued_since) if _place(order) not in taken][:NEXT]
+    scope, at = capacity_store.scope_of(tx, ended.agent_id), micros(now)
+    taken = {_place(order) for order in capacity_store.running(tx, scope, at)}
+    return [order for order in capacity_store.list_queued(tx, scope, at, queued_since) if _place(order) not in taken][
+        :NEXT
+    ]
 
 
 def _older(
     tx: Tx,
-    operation: Operation,
-    running: Sequence[Operation],
-    queued: Sequence[Operation],
+    operation: StoredOrder,
+    running: Sequence[StoredOrder],
+    queued: Sequence[StoredOrder],
     bounds: Bounds,
     now: datetime,
-) -> list[Operation]:
+) -> list[StoredOrder]:
     """Return the older waiting orders that could start."""
     taken = {_place(order) for order in running}
     found, resting = [], {}
@@ -113,7 +113,9 @@ def _older(
     return found
 
 
-def _full(name: str, where: str, bound: int, running: Sequence[Operation], older: Sequence[Operation]) -> Wait | None:
+def _full(
+    name: str, where: str, bound: int, running: Sequence[StoredOrder], older: Sequence[StoredOrder]
+) -> Wait | None:
     ahead = len(running) + len(older) - bound
     if ahead < 0:
         return None
@@ -123,15 +125,15 @@ def _full(name: str, where: str, bound: int, running: Sequence[Operation], older
 
 
 def _storages(
-    tx: Tx, operation: Operation, scope: str, bound: int, running: Sequence[Operation], older: Sequence[Operation]
+    tx: Tx, operation: StoredOrder, scope: str, bound: int, running: Sequence[StoredOrder], older: Sequence[StoredOrder]
 ) -> Wait | None:
     """Do the same for each storage on which snapshots or backups of the guest are made."""
     if not _is_protected(operation):
         return None
     others = [order for order in (*running, *older) if _is_protected(order)]
     vmids = {order.vmid for order in (operation, *others) if order.vmid is not None}
-    bodies = inventory.bodies_of(tx, scope, vmids)
-    shared = {(item.node, item.name): item.shared for item in storage.of_scope(tx, scope).values()}
+    bodies = inventory_store.bodies_of(tx, scope, vmids)
+    shared = {(item.node, item.name): item.shared for item in storage_store.of_scope(tx, scope).values()}
     used = {order.id: _used(order, bodies, shared) for order in (operation, *others)}
     for place in sorted(used[operation.id]):
         in_group = [order for order in running if place in used.get(order.id, ())]
@@ -142,24 +144,24 @@ def _storages(
 
 
 def _used(
-    operation: Operation, bodies: Mapping[int, Mapping[str, Any]], shared: Mapping[tuple[str, str], bool]
+    order: StoredOrder, bodies: Mapping[int, Mapping[str, Any]], shared: Mapping[tuple[str, str], bool]
 ) -> set[tuple[str, str]]:
     """Return the storages of a guest's disks and of its backup: a shared one once, others for each node."""
-    body = bodies.get(operation.vmid or 0, {})
+    body = bodies.get(order.vmid or 0, {})
     node = str(body.get("node", ""))
     names = {found[1] for key, value in body.items() if DISK.fullmatch(key) and (found := VOLUME.match(str(value)))}
-    if operation.request.get("backup_storage"):
-        names.add(operation.request["backup_storage"])
+    if order.request.get("backup_storage"):
+        names.add(order.request["backup_storage"])
     return {("" if shared.get((node, name), True) else node, name) for name in names}
 
 
-def _is_protected(operation: Operation) -> bool:
-    return operation.request.get("protect", "none") != "none" and operation.vmid is not None
+def _is_protected(order: StoredOrder) -> bool:
+    return order.request.get("protect", "none") != "none" and order.vmid is not None
 
 
-def _place(operation: Operation) -> tuple[str, str]:
-    return ("" if operation.vmid is not None else operation.agent_id, operation.target)
+def _place(order: StoredOrder) -> tuple[str, str]:
+    return ("" if order.vmid is not None else order.agent_id, order.target)
 
 
-def _age(operation: Operation) -> tuple[int, str]:
-    return operation.created_at, operation.id
+def _age(order: StoredOrder) -> tuple[int, str]:
+    return order.created_at, order.id

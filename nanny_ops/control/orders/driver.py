@@ -9,9 +9,8 @@ import structlog
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.orders import lifecycle as operation
-from nanny_ops.control.orders import parent as parent_order
-from nanny_ops.control.orders.store import wakeup_store as wakeup
+from nanny_ops.control.orders import lifecycle, parent
+from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import micros
@@ -44,15 +43,15 @@ class Driver:
 
     async def advance_due(self) -> float:
         """Advance each due order by one step; return the seconds until the next round. Raises Unavailable."""
-        first, now = await self._database.read(wakeup.first), micros(self._clock())
+        first, now = await self._database.read(wakeup_store.first), micros(self._clock())
         # Times that were computed while the clock was ahead may be far away; it may have jumped back before the start.
         if first is not None and (self._last_round is None or now < self._last_round):
-            await self._database.write(lambda tx: wakeup.make_due(tx, now))
+            await self._database.write(lambda tx: wakeup_store.make_due(tx, now))
             first = now
         self._last_round = now
         if first is None or first > now:
             return MAX_SLEEP if first is None else min(MAX_SLEEP, (first - now) / 1_000_000)
-        for order_id, team_id in (await self._database.read(lambda tx: wakeup.due(tx, now))).items():
+        for order_id, team_id in (await self._database.read(lambda tx: wakeup_store.due(tx, now))).items():
             await self._advance(order_id, team_id)
         return 0
 
@@ -75,10 +74,10 @@ class Driver:
             stop_listening()
 
     async def _advance(self, order_id: str, team_id: str) -> None:
-        step = self._database.write(lambda tx: parent_order.advance(tx, order_id, team_id, self._clock()))
+        step = self._database.write(lambda tx: parent.advance(tx, order_id, team_id, self._clock()))
         (result,) = await asyncio.gather(step, return_exceptions=True)
         if isinstance(result, BaseException):  # one broken order must not stop the others
             log.error("step failed", id=order_id, exc_info=result)
-            await self._database.write(lambda tx: parent_order.postpone(tx, order_id, team_id, self._clock() + RETRY))
+            await self._database.write(lambda tx: parent.postpone(tx, order_id, team_id, self._clock() + RETRY))
         elif result is not None:
-            operation.count_end(self._counts, result)
+            lifecycle.count_end(self._counts, result)

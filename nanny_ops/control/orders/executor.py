@@ -20,14 +20,13 @@ import structlog
 
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.llm.cache import ModelCache
-from nanny_ops.control.orders import jobs as service
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import jobs, lifecycle
 from nanny_ops.control.orders.jobs import FLEET, Job
-from nanny_ops.control.orders.store import job_store as store
+from nanny_ops.control.orders.store import job_store
 from nanny_ops.control.orders.store.job_store import OpenJob
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Fenced, NannyError, RunFailed, Unavailable
@@ -91,8 +90,8 @@ class Executor:
         await asyncio.gather(*tasks, return_exceptions=True)
 
         def release(tx: Tx) -> None:
-            store.change_claimed(tx, self._holder, held, claim=None)
-            events.notify_others(tx)
+            job_store.change_claimed(tx, self._holder, held, claim=None)
+            event_store.notify_others(tx)
 
         if held:
             with contextlib.suppress(Unavailable):  # the leases expire instead
@@ -100,16 +99,16 @@ class Executor:
 
     async def step(self) -> list[OpenJob]:
         """Interrupt, renew and start what is due; return the open jobs as they were before."""
-        found = await self.database.read(lambda tx: store.list_open(tx, self.performers))
+        found = await self.database.read(lambda tx: job_store.list_open(tx, self.performers))
         held = {job.id: job for job in found if job.claim == self._holder and job.id in self._tasks}
         for lost in self._tasks.keys() - held.keys() - self._ending:
             if not self._tasks[lost].cancelling():
                 self._tasks[lost].cancel()
         at = micros(self.clock())
         if any(abs(at - job.updated_at) >= RENEW * 1_000_000 for job in held.values()):
-            await self.database.write(lambda tx: store.change_claimed(tx, self._holder, held, updated_at=at))
+            await self.database.write(lambda tx: job_store.change_claimed(tx, self._holder, held, updated_at=at))
         for job in self._choose(found, at):
-            claim = partial(service.claim, seen=job, holder=self._holder, now=self.clock())
+            claim = partial(jobs.claim, seen=job, holder=self._holder, now=self.clock())
             if (order := await self.database.write(claim, durable=False)) is not None:
                 task = self._tasks[order.id] = asyncio.create_task(self._run(order), name=order.id)
                 task.add_done_callback(self._on_task_done)
@@ -154,13 +153,13 @@ class Executor:
         finally:
             stop()
 
-    async def _run(self, order: Operation) -> None:
+    async def _run(self, order: StoredOrder) -> None:
         result = await self._perform(order)
         self._ending.add(order.id)
-        ended = await self.database.write(lambda tx: service.finish(tx, order, result, self.clock()))
-        operations.count_end(self.counts, ended)
+        ended = await self.database.write(lambda tx: jobs.finish(tx, order, result, self.clock()))
+        lifecycle.count_end(self.counts, ended)
 
-    async def _perform(self, order: Operation) -> dict[str, Any] | NannyError:
+    async def _perform(self, order: StoredOrder) -> dict[str, Any] | NannyError:
         if order.lease_token > STARTS:
             return RunFailed(f"It was interrupted {STARTS} times; see the control plane's log.", reason="restart")
         name = self.performers[order.kind].module

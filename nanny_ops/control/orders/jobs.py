@@ -7,14 +7,13 @@ from datetime import datetime
 from typing import Any, TypeVar, cast
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.llm.cache import ModelCache
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_kind
+from nanny_ops.control.orders import lifecycle, order_kind
 from nanny_ops.control.orders.order_kind import OrderKind, Verb
-from nanny_ops.control.orders.store import job_store as store
+from nanny_ops.control.orders.store import job_store
 from nanny_ops.control.orders.store.job_store import OpenJob
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Fenced, NannyError
 from nanny_ops.protocol.clock import micros
@@ -29,22 +28,22 @@ FLEET = "fleet"
 class JobKind(OrderKind[OrderRequest, OrderResult, Order]):
     """A kind of job; each has a route of its own, which ``placed_by`` names."""
 
-    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
+    def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Cancel a job at once."""
-        return cancel(tx, operation, now)
+        return cancel(tx, order, now)
 
-    def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
+    def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Leave out agent and target, which a job does not have."""
-        return f"{self.name}.{verb}", {"status": operation.status} if verb == "end" else {}
+        return f"{self.name}.{verb}", {"status": order.status} if verb == "end" else {}
 
     def to_reason(self, error: NannyError) -> str:
         """Return what the team may read about a failure."""
         return error.message
 
-    def on_start(self, tx: Tx, order: Operation, now: datetime) -> None:
+    def on_start(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Run in the transaction that starts a job for the first time."""
 
-    def on_finish(self, tx: Tx, order: Operation, error: NannyError | None, now: datetime) -> None:
+    def on_finish(self, tx: Tx, order: StoredOrder, error: NannyError | None, now: datetime) -> None:
         """Run in the transaction that completes, fails or cancels a job."""
 
 
@@ -52,7 +51,7 @@ class JobKind(OrderKind[OrderRequest, OrderResult, Order]):
 class Job:
     """A claimed order, and what its ``perform`` may use; ``order.result`` is the checkpoint of an earlier start."""
 
-    order: Operation
+    order: StoredOrder
     database: Database
     settings: Settings
     clock: Callable[[], datetime]
@@ -73,18 +72,18 @@ class Job:
         """Store the result so far, with an event if a type is given. Raises Fenced."""
 
         def save(tx: Tx) -> None:
-            operations.change(tx, self.order, result=result)
+            lifecycle.change(tx, self.order, result=result)
             if event_type:
-                events.emit(tx, self.order, event_type, data or {}, micros(self.clock()))
+                event_store.emit(tx, self.order, event_type, data or {}, micros(self.clock()))
 
         await self.write(save)
 
 
 def build(
     kind: AnyKind, team_id: str, created_by: str, spec: dict[str, Any], now: datetime, target: str = FLEET
-) -> Operation:
+) -> StoredOrder:
     """Return a new job, not yet stored."""
-    return Operation(
+    return StoredOrder(
         id=f"{order_kind.find(kind).id_prefix or kind}-{uuid.uuid4()}",
         team_id=team_id,
         agent_id="",
@@ -99,49 +98,49 @@ def build(
     )
 
 
-def claim(tx: Tx, seen: OpenJob, holder: str, now: datetime) -> Operation | None:
+def claim(tx: Tx, seen: OpenJob, holder: str, now: datetime) -> StoredOrder | None:
     """Acquire the lease of a job; None if it has ended, or was claimed or renewed since it was ``seen``."""
-    order = store.lock(tx, seen.id)
+    order = job_store.lock(tx, seen.id)
     if order is None or order.status not in OPEN:
         return None
     if (order.lease_token, order.updated_at) != (seen.lease_token, seen.updated_at):
         return None
     lease = {"claim": holder, "lease_token": order.lease_token + 1}
     if order.status == Status.RUNNING:
-        return operations.change(tx, order, updated_at=micros(now), **lease)
-    order = operations.move(tx, order, Status.RUNNING, now, started_at=micros(now), **lease)
+        return lifecycle.change(tx, order, updated_at=micros(now), **lease)
+    order = lifecycle.move(tx, order, Status.RUNNING, now, started_at=micros(now), **lease)
     _kind(order).on_start(tx, order, now)
     return order
 
 
-def finish(tx: Tx, claimed: Operation, result: dict[str, Any] | NannyError, now: datetime) -> Operation:
+def finish(tx: Tx, claimed: StoredOrder, result: dict[str, Any] | NannyError, now: datetime) -> StoredOrder:
     """Complete a job with its result, or fail it with an error. Raises Fenced."""
     order, kind = _lock_held(tx, claimed), _kind(claimed)
     if isinstance(result, NannyError):
         reason = kind.to_reason(result)
-        order = operations.move(tx, order, Status.FAILED, now, outcome=Outcome.AGENT_ERROR.value, reason=reason)
+        order = lifecycle.move(tx, order, Status.FAILED, now, outcome=Outcome.AGENT_ERROR.value, reason=reason)
         kind.on_finish(tx, order, result, now)
     else:
-        order = operations.move(tx, order, Status.COMPLETED, now, outcome=Outcome.OK.value, result=result)
+        order = lifecycle.move(tx, order, Status.COMPLETED, now, outcome=Outcome.OK.value, result=result)
         kind.on_finish(tx, order, None, now)
     return order
 
 
-def cancel(tx: Tx, order: Operation, now: datetime) -> Operation:
+def cancel(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
     """Cancel a job, which can write nothing afterwards. Idempotent. Raises Conflict if it has ended otherwise."""
-    order = store.lock(tx, order.id) or order
+    order = job_store.lock(tx, order.id) or order
     if order.status != Status.CANCELLED:
-        order = operations.cancel(tx, order, "Cancelled on request.", now)
+        order = lifecycle.cancel(tx, order, "Cancelled on request.", now)
         _kind(order).on_finish(tx, order, None, now)
     return order
 
 
-def _lock_held(tx: Tx, claimed: Operation) -> Operation:
-    order = store.lock(tx, claimed.id)
+def _lock_held(tx: Tx, claimed: StoredOrder) -> StoredOrder:
+    order = job_store.lock(tx, claimed.id)
     if order is None or order.status != Status.RUNNING or order.lease_token != claimed.lease_token:
         raise Fenced("The job has ended, or another control plane runs it.")
     return order
 
 
-def _kind(order: Operation) -> JobKind:
+def _kind(order: StoredOrder) -> JobKind:
     return cast("JobKind", order_kind.find(order.kind))

@@ -13,17 +13,15 @@ import structlog
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import duplicate
+from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders import capacity, relocation
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import parent as parent_order
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders import capacity as order_capacity
+from nanny_ops.control.orders import lifecycle, parent, relocation
 from nanny_ops.control.orders.capacity import Bounds
 from nanny_ops.control.orders.order_kind import WAITS
-from nanny_ops.control.orders.store import lease_store as store
-from nanny_ops.control.orders.store import order_store as rows
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import lease_store, order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.options import excluded
 from nanny_ops.errors import Fenced, Later, LeaseHeld, TargetBusy
@@ -62,158 +60,158 @@ class Reply:
     answer: AckAnswer | None = None
     wait: Later | None = None
     bound: str = ""
-    ended: Operation | None = None
+    ended: StoredOrder | None = None
 
 
 def acknowledge(
     tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: datetime, bounds: Bounds = DEFAULT_BOUNDS
 ) -> Reply:
     """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too."""
-    operation = operations.owned(tx, agent, operation_id)
-    status = Status(operation.status)
-    if status in store.NOT_STARTED and operation.expires_at <= micros(now):
-        expired = operations.expire(tx, operation, now)
+    order = lifecycle.owned(tx, agent, operation_id)
+    status = Status(order.status)
+    if status in lease_store.NOT_STARTED and order.expires_at <= micros(now):
+        expired = lifecycle.expire(tx, order, now)
         return Reply(answer=_answer(expired), ended=expired)
     if status in ENDED:
-        _release_unstarted(tx, operation, ack, now)
-        return Reply(answer=_answer(operation))
+        _release_unstarted(tx, order, ack, now)
+        return Reply(answer=_answer(order))
     if ack.state == "delivered":
         if Status.DELIVERED in MOVES[status]:
-            operation = operations.move(tx, operation, Status.DELIVERED, now, delivered_at=micros(now))
-        return Reply(answer=_answer(operation))
+            order = lifecycle.move(tx, order, Status.DELIVERED, now, delivered_at=micros(now))
+        return Reply(answer=_answer(order))
     if status is Status.RUNNING:
-        return _retry_reply(tx, operation, ack.claim, now)
-    if operation.kind == "patch" and operation.vmid and (left := relocation.leave(tx, operation, now)) is not None:
+        return _retry_reply(tx, order, ack.claim, now)
+    if order.kind == "patch" and order.vmid and (left := relocation.leave(tx, order, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
-    if wait := _held_back(tx, operation, now) or _busy(tx, operation, now) or _full(tx, operation, bounds, now):
+    if wait := _held_back(tx, order, now) or _busy(tx, order, now) or _full(tx, order, bounds, now):
         return wait
-    operation, refused = hold.begin(tx, operation, now, amends=ack.amends)
+    order, refused = hold.begin(tx, order, now, amends=ack.amends)
     if refused:
-        ended = operations.move(tx, operation, Status.FAILED, now, outcome=Outcome.REFUSED.value, reason=refused)
+        ended = lifecycle.move(tx, order, Status.FAILED, now, outcome=Outcome.REFUSED.value, reason=refused)
         return Reply(answer=_answer(ended), ended=ended)
-    return Reply(answer=_begin(tx, operation, ack.claim, now))
+    return Reply(answer=_begin(tx, order, ack.claim, now))
 
 
-def adopt(tx: Tx, operation: Operation, claim: str, started_at: int, now: datetime) -> AckAnswer:
+def adopt(tx: Tx, order: StoredOrder, claim: str, started_at: int, now: datetime) -> AckAnswer:
     """Give the lease to an agent that has started an order on its own, as its signed schedule allows; idempotent."""
-    if operation.status in store.NOT_STARTED:
-        answer = _begin(tx, operation, claim, now)
+    if order.status in lease_store.NOT_STARTED:
+        answer = _begin(tx, order, claim, now)
     else:
-        is_holder = operation.status == Status.RUNNING and operation.claim == claim
-        answer = _extend(tx, operation, now) if is_holder else _answer(operation)
-    if operation.started_at is None:
-        rows.change(tx, operation.id, started_at=started_at)
+        is_holder = order.status == Status.RUNNING and order.claim == claim
+        answer = _extend(tx, order, now) if is_holder else _answer(order)
+    if order.started_at is None:
+        order_store.change(tx, order.id, started_at=started_at)
     return answer
 
 
 def renew(tx: Tx, agent: HostAgent, operation_id: str, renewal: Renew, now: datetime) -> AckAnswer:
     """Extend the lease of a running operation and store its remarks; return whether to continue. Raises Fenced."""
-    operation = operations.owned(tx, agent, operation_id)
-    if operation.status != Status.RUNNING or operation.claim is None:
-        return _answer(operation)
-    if renewal.lease != operation.lease_token:
+    order = lifecycle.owned(tx, agent, operation_id)
+    if order.status != Status.RUNNING or order.claim is None:
+        return _answer(order)
+    if renewal.lease != order.lease_token:
         raise Fenced
-    if renewal.remark != operation.reason:
-        operation = operations.change(tx, operation, reason=renewal.remark, updated_at=micros(now))
-        _log(tx, operation, REMARK, {"remark": renewal.remark}, now)
-    return _extend(tx, operation, now)
+    if renewal.remark != order.reason:
+        order = lifecycle.change(tx, order, reason=renewal.remark, updated_at=micros(now))
+        _log(tx, order, REMARK, {"remark": renewal.remark}, now)
+    return _extend(tx, order, now)
 
 
-def check(operation: Operation, lease: int, claim: str) -> None:
+def check(order: StoredOrder, lease: int, claim: str) -> None:
     """Raise Fenced if the operation has a lease and the result is not from its holder."""
-    if operation.claim is not None and operation.claim != claim and operation.lease_token != lease:
+    if order.claim is not None and order.claim != claim and order.lease_token != lease:
         raise Fenced
 
 
-def release(tx: Tx, operation: Operation, now: datetime) -> None:
+def release(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Release an operation's target and notify the agents whose orders wait for it."""
-    if operation.held_until is None:
+    if order.held_until is None:
         return
-    rows.change(tx, operation.id, held_until=None)
-    scope = store.scope_of(tx, operation.agent_id, operation.vmid)
-    first = store.waiting(tx, scope, operation.target, micros(now), 0)
-    more = capacity.next_waiting(tx, operation, now, _queue_cutoff(now))
+    order_store.change(tx, order.id, held_until=None)
+    scope = lease_store.scope_of(tx, order.agent_id, order.vmid)
+    first = lease_store.waiting(tx, scope, order.target, micros(now), 0)
+    more = order_capacity.next_waiting(tx, order, now, _queue_cutoff(now))
     for waiting in {item.id: item for item in (*first, *more)}.values():
-        operations.announce(tx, waiting, "create", micros(now))
+        lifecycle.announce(tx, waiting, "create", micros(now))
 
 
-def sweep(tx: Tx, now: datetime) -> list[Operation]:
+def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Expire overdue orders, and release the targets of expired reboots, which leave nothing running."""
-    expired = operations.sweep(tx, now)
-    for operation in expired:
-        if operation.kind == "reboot":
-            release(tx, operation, now)
+    expired = lifecycle.sweep(tx, now)
+    for order in expired:
+        if order.kind == "reboot":
+            release(tx, order, now)
     return expired
 
 
-def mark_expired(tx: Tx, now: datetime) -> list[Operation]:
+def mark_expired(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Mark a bounded number of expired leases, each once, so that users see them; return their operations."""
-    found = store.list_expired(tx, micros(now), SWEEP)
-    for operation in found:
-        operations.change(tx, operation, silent_at=operation.lease_until)
-        _emit(tx, operation, LAPSED, now)
-        log.warning("agent fell silent", operation=operation.id, agent=operation.agent_id, target=operation.target)
+    found = lease_store.list_expired(tx, micros(now), SWEEP)
+    for order in found:
+        lifecycle.change(tx, order, silent_at=order.lease_until)
+        _emit(tx, order, LAPSED, now)
+        log.warning("agent fell silent", operation=order.id, agent=order.agent_id, target=order.target)
     return found
 
 
-def _begin(tx: Tx, operation: Operation, claim: str, now: datetime) -> AckAnswer:
+def _begin(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> AckAnswer:
     # From here on the expiry is the deadline for the result, since expiring a run would end it half way. Agents that
     # send no claim may not observe the order's time limit. A reboot by such an agent reports no result, so it gets no
     # extra time.
-    is_reboot = operation.kind == "reboot" and not claim
-    longest = timedelta(seconds=operation.request.get("timeout_seconds", 0))
+    is_reboot = order.kind == "reboot" and not claim
+    longest = timedelta(seconds=order.request.get("timeout_seconds", 0))
     over = micros(now + longest + (timedelta(0) if is_reboot else REPORT_GRACE))
-    until = over if claim or is_reboot else max(operation.expires_at, over)
-    moved = operations.move(
+    until = over if claim or is_reboot else max(order.expires_at, over)
+    moved = lifecycle.move(
         tx,
-        operation,
+        order,
         Status.RUNNING,
         now,
-        request=operation.request,
+        request=order.request,
         started_at=micros(now),
         expires_at=until,
-        held_until=over if operation.kind in EXCLUSIVE else None,
+        held_until=over if order.kind in EXCLUSIVE else None,
         asked_at=None,
         reason="",
         claim=claim or None,
-        lease_token=operation.lease_token + bool(claim),
+        lease_token=order.lease_token + bool(claim),
         lease_until=_lease_end(now) if claim else None,
     )
     return _answer(moved, leased=bool(claim))
 
 
-def _held_back(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
+def _held_back(tx: Tx, order: StoredOrder, now: datetime) -> Reply | None:
     """Return a reply that an order must wait for its parent or for a user; it is not queued meanwhile."""
-    refusal = "" if operations.is_own(operation) else duplicate.refusal(tx, operation.team_id, operation.agent_id, now)
-    if not (reason := refusal or parent_order.wait_reason(tx, operation, now)):
+    refusal = "" if lifecycle.is_own(order) else duplicate_service.refusal(tx, order.team_id, order.agent_id, now)
+    if not (reason := refusal or parent.wait_reason(tx, order, now)):
         return None
-    operations.change(tx, operation, asked_at=0, reason=WAITS + reason)
+    lifecycle.change(tx, order, asked_at=0, reason=WAITS + reason)
     return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="duplicate" if refusal else "parent")
 
 
-def _busy(tx: Tx, operation: Operation, now: datetime) -> Reply | None:
+def _busy(tx: Tx, order: StoredOrder, now: datetime) -> Reply | None:
     """Return a reply that an order must wait for its target, and queue it: the oldest goes first."""
-    if operation.kind not in EXCLUSIVE:
+    if order.kind not in EXCLUSIVE:
         return None
-    scope, at = store.scope_of(tx, operation.agent_id, operation.vmid), micros(now)
-    store.lock_target(tx, scope, operation.target)
-    first = store.on_target(tx, scope, operation.target, at)
+    scope, at = lease_store.scope_of(tx, order.agent_id, order.vmid), micros(now)
+    lease_store.lock_target(tx, scope, order.target)
+    first = lease_store.on_target(tx, scope, order.target, at)
     if first is None:
-        row = store.waiting(tx, scope, operation.target, at, _queue_cutoff(now))
-        first = next((item for item in row if _age(item) < _age(operation)), None)
+        row = lease_store.waiting(tx, scope, order.target, at, _queue_cutoff(now))
+        first = next((item for item in row if _age(item) < _age(order)), None)
     if first is None:
         return None
-    reason = f"{first.id} comes first on {operation.target}."
-    operations.change(tx, operation, asked_at=at, reason=WAITS + reason)
+    reason = f"{first.id} comes first on {order.target}."
+    lifecycle.change(tx, order, asked_at=at, reason=WAITS + reason)
     return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="target")
 
 
-def _full(tx: Tx, operation: Operation, bounds: Bounds, now: datetime) -> Reply | None:
+def _full(tx: Tx, order: StoredOrder, bounds: Bounds, now: datetime) -> Reply | None:
     """Return a reply to wait although the target is free: other orders run on its node, storage or cluster."""
-    wait = capacity.wait(tx, operation, bounds, now, _queue_cutoff(now))
+    wait = order_capacity.wait(tx, order, bounds, now, _queue_cutoff(now))
     if wait is None:
         return None
-    operations.change(tx, operation, asked_at=micros(now), reason=WAITS + wait.reason)
+    lifecycle.change(tx, order, asked_at=micros(now), reason=WAITS + wait.reason)
     return Reply(wait=TargetBusy(wait.reason, retry_after=wait.retry_after), bound=wait.bound)
 
 
@@ -221,56 +219,56 @@ def _queue_cutoff(now: datetime) -> int:
     return micros(now - timedelta(seconds=QUEUE_HOLD))
 
 
-def _retry_reply(tx: Tx, operation: Operation, claim: str, now: datetime) -> Reply:
-    if claim == (operation.claim or ""):
-        return Reply(answer=_extend(tx, operation, now) if claim else _answer(operation))
-    left = (operation.lease_until or operation.expires_at) - micros(now)
+def _retry_reply(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> Reply:
+    if claim == (order.claim or ""):
+        return Reply(answer=_extend(tx, order, now) if claim else _answer(order))
+    left = (order.lease_until or order.expires_at) - micros(now)
     if left > 0:
         return Reply(wait=LeaseHeld(retry_after=min(left // 1_000_000 + 1, CLAIM_RETRY)), bound="lease")
-    ended = operations.move(
-        tx, operation, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=OUTCOME_UNKNOWN, silent_at=None
+    ended = lifecycle.move(
+        tx, order, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=OUTCOME_UNKNOWN, silent_at=None
     )
     return Reply(answer=_answer(ended), ended=ended)
 
 
-def _release_unstarted(tx: Tx, operation: Operation, ack: Ack, now: datetime) -> None:
+def _release_unstarted(tx: Tx, order: StoredOrder, ack: Ack, now: datetime) -> None:
     """Release the target if the holder missed its response and asks to start an order that has ended meanwhile."""
-    if ack.state == "running" and ack.claim and ack.claim == operation.claim:
-        release(tx, operation, now)
+    if ack.state == "running" and ack.claim and ack.claim == order.claim:
+        release(tx, order, now)
 
 
-def _extend(tx: Tx, operation: Operation, now: datetime) -> AckAnswer:
-    operations.change(tx, operation, lease_until=_lease_end(now), silent_at=None)
-    if operation.silent_at is not None:
-        _emit(tx, operation, RENEWED, now)
-    return _answer(operation, leased=True)
+def _extend(tx: Tx, order: StoredOrder, now: datetime) -> AckAnswer:
+    lifecycle.change(tx, order, lease_until=_lease_end(now), silent_at=None)
+    if order.silent_at is not None:
+        _emit(tx, order, RENEWED, now)
+    return _answer(order, leased=True)
 
 
-def _answer(operation: Operation, *, leased: bool = False) -> AckAnswer:
-    status = Status(operation.status)
-    lease = (operation.lease_token, LEASE) if leased else (0, 0)
+def _answer(order: StoredOrder, *, leased: bool = False) -> AckAnswer:
+    status = Status(order.status)
+    lease = (order.lease_token, LEASE) if leased else (0, 0)
     return AckAnswer(
-        id=operation.id,
+        id=order.id,
         status=status,
         proceed=status not in ENDED,
         lease=lease[0],
         lease_seconds=lease[1],
-        exclude=excluded(operation.request) if leased and operation.kind == "patch" else None,
+        exclude=excluded(order.request) if leased and order.kind == "patch" else None,
     )
 
 
-def _emit(tx: Tx, operation: Operation, kind: str, now: datetime) -> None:
-    _log(tx, operation, kind, {"since": stamp_micros(operation.silent_at or operation.lease_until)}, now)
-    audit.note(tx, kind.replace("_", "."), operation.id, now, operation.team_id, agent=operation.agent_id)
+def _emit(tx: Tx, order: StoredOrder, kind: str, now: datetime) -> None:
+    _log(tx, order, kind, {"since": stamp_micros(order.silent_at or order.lease_until)}, now)
+    audit.note(tx, kind.replace("_", "."), order.id, now, order.team_id, agent=order.agent_id)
 
 
-def _log(tx: Tx, operation: Operation, kind: str, more: dict[str, str | None], now: datetime) -> None:
-    record = {"id": operation.id, "agent_id": operation.agent_id, "target": operation.target, **more}
-    events.log(
+def _log(tx: Tx, order: StoredOrder, kind: str, more: dict[str, str | None], now: datetime) -> None:
+    record = {"id": order.id, "agent_id": order.agent_id, "target": order.target, **more}
+    event_store.log(
         tx,
-        team_id=operation.team_id,
+        team_id=order.team_id,
         topic=TOPIC,
-        subject=operation.agent_id,
+        subject=order.agent_id,
         kind=kind,
         payload={"action": "create", "record": record},
         at=micros(now),
@@ -281,5 +279,5 @@ def _lease_end(now: datetime) -> int:
     return micros(now + timedelta(seconds=LEASE))
 
 
-def _age(operation: Operation) -> tuple[int, str]:
-    return operation.created_at, operation.id
+def _age(order: StoredOrder) -> tuple[int, str]:
+    return order.created_at, order.id

@@ -14,11 +14,11 @@ from typing import Any, Generic, Literal, TypeVar, cast, get_args
 from msgspec import convert, to_builtins
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import target as order_target
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict
@@ -72,20 +72,20 @@ class OrderKind(Generic[Request, Result, Response]):
         """Check that a person may cancel such orders of a team. Raises Forbidden."""
         person.require(team_id, "operator", "patch")
 
-    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation | None:
+    def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
         """Return the order if this kind handles its cancellation, None to have it ended at once. Raises Conflict."""
         del tx, now
-        if self.uncancellable and operation.status == Status.RUNNING:
-            raise Conflict(self.uncancellable, status=operation.status)
+        if self.uncancellable and order.status == Status.RUNNING:
+            raise Conflict(self.uncancellable, status=order.status)
         return None
 
-    def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
+    def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Return the action and the details of an entry in the audit log."""
-        detail: dict[str, Any] = {"agent": operation.agent_id}
+        detail: dict[str, Any] = {"agent": order.agent_id}
         if verb == "create":
-            detail |= {"target": operation.target, "mode": operation.request.get("mode", "")}
+            detail |= {"target": order.target, "mode": order.request.get("mode", "")}
         elif verb == "end":
-            detail |= {"status": operation.status, "outcome": operation.outcome}
+            detail |= {"status": order.status, "outcome": order.outcome}
         return f"{self.name}.{verb}", detail
 
     def apply_settings(self, request: Request, settings: Settings) -> Request:
@@ -104,60 +104,60 @@ class OrderKind(Generic[Request, Result, Response]):
             raise Conflict(f"The agent on {agent.hostname} does not support orders of the kind {self.name}; update it.")
         target = order_target.find(tx, agent, generic.vmid)
         script = scripts.named(tx, generic.script_id, [agent.team_id])
-        policy.require_allowed(tx, agent, self.name, target.vmid, now, scripts=[script])
+        policies.require_allowed(tx, agent, self.name, target.vmid, now, scripts=[script])
         spec = {name: value for name, value in asdict(generic).items() if name not in ADDRESS_FIELDS}
         return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
 
-    def to_record(self, operation: Operation) -> object:
+    def to_record(self, order: StoredOrder) -> object:
         """Return an order as its agent gets it."""
         return OrderRecord(
-            id=operation.id,
-            kind=operation.kind,
-            agent_id=operation.agent_id,
-            target=operation.target,
-            vmid=str(operation.vmid or ""),
-            script_id=operation.script_id or "",
-            script_url=f"/api/patches/{operation.script_id}/script" if operation.script_id else "",
-            args=operation.request.get("args", []),
-            timeout_seconds=operation.request["timeout_seconds"],
-            spec=operation.request,
-            status=operation.status,
-            created_at=stamp(from_micros(operation.created_at)),
-            expires_at=stamp(from_micros(operation.expires_at)),
+            id=order.id,
+            kind=order.kind,
+            agent_id=order.agent_id,
+            target=order.target,
+            vmid=str(order.vmid or ""),
+            script_id=order.script_id or "",
+            script_url=f"/api/patches/{order.script_id}/script" if order.script_id else "",
+            args=order.request.get("args", []),
+            timeout_seconds=order.request["timeout_seconds"],
+            spec=order.request,
+            status=order.status,
+            created_at=stamp(from_micros(order.created_at)),
+            expires_at=stamp(from_micros(order.expires_at)),
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
         """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
         return convert(record, OrderRecord).spec
 
-    def to_response(self, operation: Operation) -> Response:
+    def to_response(self, order: StoredOrder) -> Response:
         """Return an order as the API shows it."""
-        return cast("Response", to_order(operation))
+        return cast("Response", to_order(order))
 
-    def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[Response]:
+    def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[Response]:
         """Return orders as lists show them."""
         del tx, now
-        return [self.to_response(operation) for operation in found]
+        return [self.to_response(order) for order in found]
 
-    def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> Response:
+    def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> Response:
         """Return an order with all its details."""
         del tx, now
-        return self.to_response(operation)
+        return self.to_response(order)
 
     def read_result(self, result: Result, *, succeeded: bool) -> dict[str, Any]:
         """Return the fields of a result to store; ``succeeded`` is true for a good outcome. Raises ValidationFailed."""
         del succeeded
         return {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
 
-    def on_end(self, tx: Tx, operation: Operation, result: Result, now: datetime) -> None:
+    def on_end(self, tx: Tx, order: StoredOrder, result: Result, now: datetime) -> None:
         """Apply the side effects of an order's first result."""
 
-    def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
+    def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Advance a parent order by one step; return when the next one is due, unless a child ends before."""
-        del tx, operation, now
+        del tx, order, now
         return None
 
-    def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
+    def admit(self, tx: Tx, parent: StoredOrder, child: StoredOrder, now: datetime) -> str:
         """Return why a child of such an order must wait when its agent asks to begin; empty if it need not."""
         del tx, parent, child, now
         return ""
@@ -197,51 +197,51 @@ def find(name: str) -> OrderKind[Any, Any, Any]:
     return kind
 
 
-def channel_of(operation: Operation) -> str:
+def channel_of(order: StoredOrder) -> str:
     """Return the channel on which an order is sent to its agent."""
-    return find(operation.kind).channel
+    return find(order.kind).channel
 
 
-def record_of(operation: Operation) -> dict[str, Any]:
+def record_of(order: StoredOrder) -> dict[str, Any]:
     """Return an order as it is sent to its agent."""
-    record: dict[str, Any] = to_builtins(find(operation.kind).to_record(operation))
+    record: dict[str, Any] = to_builtins(find(order.kind).to_record(order))
     return record
 
 
-def to_order(operation: Operation) -> Order:
+def to_order(order: StoredOrder) -> Order:
     """Return an order of any kind as the API shows it."""
     return Order(
-        id=operation.id,
-        kind=operation.kind,
-        agent_id=operation.agent_id,
-        target=operation.target,
-        status=operation.status,
-        outcome=operation.outcome,
-        reason=operation.reason,
-        spec={name: value for name, value in operation.request.items() if name not in find(operation.kind).hidden},
-        created_by=operation.created_by,
-        created_at=stamp(from_micros(operation.created_at)),
-        updated_at=stamp(from_micros(operation.updated_at)),
-        expires_at=None if operation.expires_at == NEVER else stamp_micros(operation.expires_at),
-        parent_id=operation.batch_id or "",
-        result=operation.result,
-        delivered_at=stamp_micros(operation.delivered_at),
-        started_at=stamp_micros(operation.started_at),
-        finished_at=stamp_micros(operation.finished_at),
-        waiting_for=waiting_for(operation),
-        silent_since=stamp_micros(operation.silent_at) if operation.status == Status.RUNNING else None,
-        holds_until=stamp_micros(operation.held_until),
+        id=order.id,
+        kind=order.kind,
+        agent_id=order.agent_id,
+        target=order.target,
+        status=order.status,
+        outcome=order.outcome,
+        reason=order.reason,
+        spec={name: value for name, value in order.request.items() if name not in find(order.kind).hidden},
+        created_by=order.created_by,
+        created_at=stamp(from_micros(order.created_at)),
+        updated_at=stamp(from_micros(order.updated_at)),
+        expires_at=None if order.expires_at == NEVER else stamp_micros(order.expires_at),
+        parent_id=order.batch_id or "",
+        result=order.result,
+        delivered_at=stamp_micros(order.delivered_at),
+        started_at=stamp_micros(order.started_at),
+        finished_at=stamp_micros(order.finished_at),
+        waiting_for=waiting_for(order),
+        silent_since=stamp_micros(order.silent_at) if order.status == Status.RUNNING else None,
+        holds_until=stamp_micros(order.held_until),
     )
 
 
-def waiting_for(operation: Operation) -> str:
+def waiting_for(order: StoredOrder) -> str:
     """Return what an order that has not started is waiting for; empty for other orders."""
-    if operation.status not in {Status.PENDING, Status.DELIVERED}:
+    if order.status not in {Status.PENDING, Status.DELIVERED}:
         return ""
-    if not operation.agent_id:
-        return operation.reason or "The control plane has not started it yet."
-    if operation.asked_at is not None and operation.reason:
-        return operation.reason.removeprefix(WAITS)
-    if operation.status == Status.DELIVERED:
+    if not order.agent_id:
+        return order.reason or "The control plane has not started it yet."
+    if order.asked_at is not None and order.reason:
+        return order.reason.removeprefix(WAITS)
+    if order.status == Status.DELIVERED:
         return "Its agent has it and has not asked to begin yet."
     return "Its agent has not fetched it yet."

@@ -8,18 +8,15 @@ from typing import Any
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.request_key import RequestKey
-from nanny_ops.control.agents import duplicate
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_kind
-from nanny_ops.control.orders import parent as parent_order
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders import leases, lifecycle, order_kind, parent
 from nanny_ops.control.orders.order_kind import Draft
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp
 from nanny_ops.protocol.operation import GOOD, MOVES, AnyKind, Outcome, Status
@@ -30,7 +27,7 @@ MAX_EXPIRY = timedelta(days=30)
 ATTEMPTS = 8
 
 
-def place(tx: Tx, person: Person, kind: AnyKind, request: Any, key: str, now: datetime) -> tuple[Operation, bool]:
+def place(tx: Tx, person: Person, kind: AnyKind, request: Any, key: str, now: datetime) -> tuple[StoredOrder, bool]:
     """Place an order and send it to its agent; return it, and whether it is new.
 
     For a day the same ``key`` with the same request returns the same order. Raises NotFound, Forbidden, Conflict,
@@ -41,10 +38,10 @@ def place(tx: Tx, person: Person, kind: AnyKind, request: Any, key: str, now: da
     if (earlier := find_repeated(tx, kind, idempotency, now)) is not None:
         return earlier, False
     order = draft(tx, person, kind, agent, request, now)
-    return operations.create(tx, replace(order, request_key=idempotency.name, request_digest=idempotency.digest)), True
+    return lifecycle.create(tx, replace(order, request_key=idempotency.name, request_digest=idempotency.digest)), True
 
 
-def place_step(tx: Tx, child: Operation, place: str, now: datetime) -> Operation:
+def place_step(tx: Tx, child: StoredOrder, place: str, now: datetime) -> StoredOrder:
     """Place an order that changes a target for its parent, or take over the one that was recovered for this step.
 
     Its ID follows from parent, ``place``, kind and attempt. A parent that repeats the step after the database has gone
@@ -53,22 +50,22 @@ def place_step(tx: Tx, child: Operation, place: str, now: datetime) -> Operation
     name, first = f"{child.batch_id}/{place}/{child.kind}", 0
     while True:  # ends, since there are only so many attempts
         ids = [f"{child.kind}-{uuid.uuid5(uuid.NAMESPACE_URL, f'{name}/{n}')}" for n in range(first, first + ATTEMPTS)]
-        known = store.get_many(tx, ids)
+        known = order_store.get_many(tx, ids)
         for found in (known[key] for key in ids if key in known):
             if found.batch_id is None and (found.agent_id, found.target) == (child.agent_id, child.target):
-                adopted = operations.change(tx, found, batch_id=child.batch_id, created_by=child.created_by)
-                parent_order.wake_parent(tx, adopted, now)
+                adopted = lifecycle.change(tx, found, batch_id=child.batch_id, created_by=child.created_by)
+                parent.wake_parent(tx, adopted, now)
                 return adopted
         if free := [key for key in ids if key not in known]:
-            return operations.create(tx, replace(child, id=free[0]))
+            return lifecycle.create(tx, replace(child, id=free[0]))
         first += ATTEMPTS
 
 
-def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> Operation:
+def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> StoredOrder:
     """Return the order for a request, not yet stored. Raises as :func:`place` does."""
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
-    if refusal := duplicate.refusal(tx, agent.team_id, agent.id, now):
+    if refusal := duplicate_service.refusal(tx, agent.team_id, agent.id, now):
         raise Conflict(refusal)
     handler = order_kind.find(kind)
     draft = handler.draft(tx, person, agent, request, now)
@@ -76,9 +73,11 @@ def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now
     return build(kind, agent, draft, person.id, expires_at, now)
 
 
-def build(kind: AnyKind, agent: Agent, draft: Draft, created_by: str, expires_at: datetime, now: datetime) -> Operation:
+def build(
+    kind: AnyKind, agent: Agent, draft: Draft, created_by: str, expires_at: datetime, now: datetime
+) -> StoredOrder:
     """Return a new order that its agent must start before ``expires_at``; not yet stored."""
-    return Operation(
+    return StoredOrder(
         id=f"{order_kind.find(kind).id_prefix or kind}-{uuid.uuid4()}",
         team_id=agent.team_id,
         agent_id=agent.id,
@@ -97,7 +96,7 @@ def build(kind: AnyKind, agent: Agent, draft: Draft, created_by: str, expires_at
 
 def get_agent(tx: Tx, person: Person, agent_id: str) -> Agent:
     """Return the agent that an order is for. Raises NotFound, and Forbidden for a person who may not order there."""
-    agent = agents.get(tx, agent_id, person.teams)
+    agent = agent_store.get(tx, agent_id, person.teams)
     if agent is None:
         raise NotFound(f"There is no agent '{agent_id}'.")
     person.require(agent.team_id, "operator", "patch")
@@ -117,29 +116,31 @@ def parse_expiry(expires_at: str, now: datetime, default: timedelta) -> datetime
     return found
 
 
-def get(tx: Tx, person: Person, order_id: str, kind: AnyKind | None = None) -> Operation:
+def get(tx: Tx, person: Person, order_id: str, kind: AnyKind | None = None) -> StoredOrder:
     """Return an order of one of the person's teams, of any kind or of one. Raises NotFound."""
-    found = store.get(tx, order_id, kind, person.teams)
+    found = order_store.get(tx, order_id, kind, person.teams)
     if found is None:
         raise NotFound(f"There is no {_noun(kind)} '{order_id[:64]}'.")
     return found
 
 
-def cancel(tx: Tx, person: Person, order_id: str, now: datetime, kind: AnyKind | None = None) -> tuple[Operation, bool]:
+def cancel(
+    tx: Tx, person: Person, order_id: str, now: datetime, kind: AnyKind | None = None
+) -> tuple[StoredOrder, bool]:
     """Cancel an order; return it, and whether this ended it. Idempotent.
 
     Raises NotFound, Forbidden, and Conflict for an order that has ended otherwise or can no longer be cancelled.
     """
-    operation = get(tx, person, order_id, kind)
-    handler = order_kind.find(operation.kind)
-    handler.authorize(person, operation.team_id)
-    stopped = handler.stop(tx, operation, now) or operations.cancel(tx, operation, f"Cancelled by {person.email}.", now)
-    return stopped, stopped.status != operation.status
+    order = get(tx, person, order_id, kind)
+    handler = order_kind.find(order.kind)
+    handler.authorize(person, order.team_id)
+    stopped = handler.stop(tx, order, now) or lifecycle.cancel(tx, order, f"Cancelled by {person.email}.", now)
+    return stopped, stopped.status != order.status
 
 
-def get_own(tx: Tx, agent: HostAgent, order_id: str, kind: AnyKind | None = None) -> Operation:
+def get_own(tx: Tx, agent: HostAgent, order_id: str, kind: AnyKind | None = None) -> StoredOrder:
     """Return an agent's own order. Raises NotFound, and Forbidden for another agent's."""
-    found = operations.owned(tx, agent, order_id)
+    found = lifecycle.owned(tx, agent, order_id)
     if kind is not None and found.kind != kind:
         raise NotFound(f"There is no {_noun(kind)} '{order_id[:64]}'.")
     return found
@@ -147,26 +148,26 @@ def get_own(tx: Tx, agent: HostAgent, order_id: str, kind: AnyKind | None = None
 
 def end(
     tx: Tx, agent: HostAgent, order_id: str, result: Any, now: datetime, kind: AnyKind | None = None
-) -> tuple[Operation, bool]:
+) -> tuple[StoredOrder, bool]:
     """End an order with the result that its agent reports; return it, and whether the result is new.
 
     The first result is kept; a late one still ends an expired or cancelled order. Raises NotFound, Forbidden,
     ValidationFailed, and Fenced if another claim holds the lease.
     """
-    operation = get_own(tx, agent, order_id, kind)
-    handler = order_kind.find(operation.kind)
+    order = get_own(tx, agent, order_id, kind)
+    handler = order_kind.find(order.kind)
     if not isinstance(result, handler.result):
         raise NotFound(f"There is no order '{order_id[:64]}' that takes such a result.")
-    lease.check(operation, result.lease, result.claim)
+    leases.check(order, result.lease, result.claim)
     outcome = result.outcome if result.outcome in set(Outcome) else Outcome.AGENT_ERROR.value
     kept = handler.read_result(result, succeeded=outcome in GOOD)
     to = Status.COMPLETED if outcome in GOOD else Status.FAILED
-    if operation.result is not None or to not in MOVES[Status(operation.status)]:
-        return operation, False
-    if operation.script_id is not None and operation.started_at is not None:
-        events.emit_rest_of_outputs(tx, operation, micros(now))
-    ended = operations.move(tx, operation, to, now, outcome=outcome, reason=plain(result.reason), result=kept)
-    lease.release(tx, ended, now)
+    if order.result is not None or to not in MOVES[Status(order.status)]:
+        return order, False
+    if order.script_id is not None and order.started_at is not None:
+        event_store.emit_rest_of_outputs(tx, order, micros(now))
+    ended = lifecycle.move(tx, order, to, now, outcome=outcome, reason=plain(result.reason), result=kept)
+    leases.release(tx, ended, now)
     handler.on_end(tx, ended, result, now)
     return ended, True
 
@@ -175,9 +176,9 @@ def _noun(kind: AnyKind | None) -> str:
     return order_kind.find(kind).noun if kind else "order"
 
 
-def find_repeated(tx: Tx, kind: AnyKind, idempotency: RequestKey, now: datetime) -> Operation | None:
+def find_repeated(tx: Tx, kind: AnyKind, idempotency: RequestKey, now: datetime) -> StoredOrder | None:
     """Return the order that the same request with the same key made before. Raises Conflict for another request."""
-    earlier = store.by_request_key(tx, idempotency.name, request_key.since(now)) if idempotency.name else None
+    earlier = order_store.by_request_key(tx, idempotency.name, request_key.since(now)) if idempotency.name else None
     if earlier is not None:
         idempotency.require_same(earlier.request_digest if earlier.kind == kind else None)
     return earlier

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.order_kind import channel_of, record_of
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.realtime import Gap
 
 #: Maximum events to replay; a listener that is further behind gets its open operations, which is all it can act on.
@@ -49,17 +49,17 @@ def missed(tx: Tx, subscriptions: Sequence[Subscription]) -> list[Replay]:
     If events were deleted or are too many, that is a gap, and the open orders are sent instead. The log's end is
     read with the orders: with an earlier position from memory a new order would be sent twice.
     """
-    first, upto = events.bounds(tx)
+    first, upto = event_store.bounds(tx)
     replays = [_replay(tx, subscription, first, upto) for subscription in subscriptions]
     pairs = list(zip(subscriptions, replays, strict=True))
-    orders = store.open_by_agent(tx, {subscription.agent_id for subscription, replay in pairs if replay is None})
+    orders = order_store.open_by_agent(tx, {subscription.agent_id for subscription, replay in pairs if replay is None})
     return [replay or _restart(subscription, orders[subscription.agent_id], upto) for subscription, replay in pairs]
 
 
 def _replay(tx: Tx, subscription: Subscription, first: int, upto: int) -> Replay | None:
     if subscription.last_seen is None or not first - 1 <= subscription.last_seen <= upto:
         return None
-    found = events.after(tx, subscription.last_seen, REPLAY + 1, subject=subscription.agent_id)
+    found = event_store.after(tx, subscription.last_seen, REPLAY + 1, subject=subscription.agent_id)
     if len(found) > REPLAY:
         return None
     return Replay(
@@ -67,7 +67,7 @@ def _replay(tx: Tx, subscription: Subscription, first: int, upto: int) -> Replay
     )
 
 
-def _restart(subscription: Subscription, orders: Sequence[Operation], upto: int) -> Replay:
-    due = [order for order in orders if channel_of(order) in subscription.topics and not operations.is_own(order)]
+def _restart(subscription: Subscription, orders: Sequence[StoredOrder], upto: int) -> Replay:
+    due = [order for order in orders if channel_of(order) in subscription.topics and not lifecycle.is_own(order)]
     gap = None if subscription.last_seen is None else Gap(last_seen=subscription.last_seen, resumes_after=upto)
     return Replay([MissedEvent(0, {"action": "create", "record": record_of(order)}) for order in due], upto, gap)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import proxmox_store as inventory
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import guest_kind, parse_guest
@@ -33,7 +33,7 @@ def find(tx: Tx, agent: Agent, vmid: str | int, lxc_id: str = "") -> Target:
     if number is None:
         return Target()
     named = guest_kind(str(vmid)) or ("lxc" if lxc_id else "")
-    guest = inventory.known_guest(tx, agent.cluster_pk or agent.id, number)
+    guest = proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, number)
     if guest is None:
         return Target(f"{named or 'lxc'}:{number}", number)
     if guest.gone_at is not None:

@@ -6,15 +6,15 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.capability import SELF_UPDATE, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store import order_store as rows
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.scripts.release import named
-from nanny_ops.control.scripts.store import release_store as releases
+from nanny_ops.control.scripts.store import release_store
 from nanny_ops.control.scripts.store.release_store import Release
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
@@ -40,9 +40,9 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
         del person
         if not supports(agent, SELF_UPDATE):
             raise Conflict(f"The agent on {agent.hostname} cannot update itself; install nanny-agent in its place.")
-        policy.require_allowed(tx, agent, self.name, None, now)
+        policies.require_allowed(tx, agent, self.name, None, now)
         release = _find_release(tx, agent, request.release_id)
-        for other in rows.open_of(tx, agent.id):
+        for other in order_store.open_of(tx, agent.id):
             if other.kind == self.name:
                 raise Conflict(f"The update {other.id} is {other.status}.", id=other.id, status=other.status)
         spec = {
@@ -60,16 +60,16 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
         del succeeded
         return {"version": plain(result.version)}
 
-    def to_record(self, operation: Operation) -> UpdateRecord:
+    def to_record(self, order: StoredOrder) -> UpdateRecord:
         """Return an update as its agent gets it."""
         return UpdateRecord(
-            id=operation.id,
-            agent_id=operation.agent_id,
-            url=f"/api/releases/{operation.request['release_id']}/archive",
-            status=operation.status,
-            expires_at=stamp(from_micros(operation.expires_at)),
-            created_at=stamp(from_micros(operation.created_at)),
-            **operation.request,
+            id=order.id,
+            agent_id=order.agent_id,
+            url=f"/api/releases/{order.request['release_id']}/archive",
+            status=order.status,
+            expires_at=stamp(from_micros(order.expires_at)),
+            created_at=stamp(from_micros(order.created_at)),
+            **order.request,
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
@@ -78,25 +78,25 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
         names = ("release_id", "version", "sha256", "size", "force", "timeout_seconds")
         return {name: getattr(sent, name) for name in names}
 
-    def to_response(self, operation: Operation) -> Update:
+    def to_response(self, order: StoredOrder) -> Update:
         """Return an update as the API shows it."""
-        spec = operation.request
+        spec = order.request
         return Update(
-            id=operation.id,
-            agent_id=operation.agent_id,
+            id=order.id,
+            agent_id=order.agent_id,
             release_id=spec["release_id"],
             version=spec["version"],
-            status=operation.status,
-            outcome=operation.outcome,
-            reason=operation.reason,
-            running_version=(operation.result or {}).get("version", ""),
+            status=order.status,
+            outcome=order.outcome,
+            reason=order.reason,
+            running_version=(order.result or {}).get("version", ""),
             force=spec["force"],
-            created_by=operation.created_by,
-            created_at=stamp(from_micros(operation.created_at)),
-            updated_at=stamp(from_micros(operation.updated_at)),
-            expires_at=stamp(from_micros(operation.expires_at)),
-            started_at=stamp_micros(operation.started_at),
-            finished_at=stamp_micros(operation.finished_at),
+            created_by=order.created_by,
+            created_at=stamp(from_micros(order.created_at)),
+            updated_at=stamp(from_micros(order.updated_at)),
+            expires_at=stamp(from_micros(order.expires_at)),
+            started_at=stamp_micros(order.started_at),
+            finished_at=stamp_micros(order.finished_at),
         )
 
 
@@ -106,7 +106,7 @@ KIND = UpdateKind()
 def _find_release(tx: Tx, agent: Agent, release_id: str) -> Release:
     if release_id:
         return named(tx, release_id, [agent.team_id])
-    found = releases.newest(tx, agent.team_id)
+    found = release_store.newest(tx, agent.team_id)
     if found is None:
         raise NotFound("There is no release; add one with 'nanny-ops release add'.")
     return found

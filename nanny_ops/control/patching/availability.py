@@ -17,9 +17,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.fleet.store.selection_store import cached_summaries
-from nanny_ops.control.maintenance import store as maintenance
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.store import availability_store as store
+from nanny_ops.control.patching.store import availability_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.clock import micros
@@ -61,7 +61,7 @@ class Obstacle:
 class Scope:
     """A cluster or a standalone host: its machines by target, HA groups by VMID, and last inventories by agent."""
 
-    cluster: store.ClusterState | None
+    cluster: availability_store.ClusterState | None
     machines: dict[str, Candidate] = field(default_factory=dict)
     groups: dict[str, list[str]] = field(default_factory=dict)
     heard_at: dict[str, int | None] = field(default_factory=dict)
@@ -170,7 +170,7 @@ class Availability:
         cluster = self.scope(host.place[0]).cluster
         if cluster is None or cluster.size <= 1:
             return None
-        votes = store.votes(self._tx, host.place[0])
+        votes = availability_store.votes(self._tx, host.place[0])
         if host.node not in votes or len(votes) < cluster.size:
             return Obstacle("fault", "Not all nodes of its cluster are known, so a reboot might cost quorum.")
         total = sum(own for own, _ in votes.values())
@@ -221,12 +221,12 @@ class Availability:
 
     def _scopes_with(self, tag: str) -> list[str]:
         if len(self._members) < FEW_SERVICES and cached_summaries(self._tx, self._team_id) is None:
-            return store.scopes_with_tag(self._tx, self._team_id, tag)
+            return availability_store.scopes_with_tag(self._tx, self._team_id, tag)
         return sorted(self._scopes_by_tag.get(tag, ()))
 
     @cached_property
     def _scopes_by_tag(self) -> dict[str, set[str]]:
-        guests, hosts = store.tags_in_use(self._tx, self._team_id)
+        guests, hosts = availability_store.tags_in_use(self._tx, self._team_id)
         found: dict[str, set[str]] = {}
         for scope, tags in hosts + [(key, validators.tags(text)) for key, text in guests]:
             for tag in tags:
@@ -235,14 +235,14 @@ class Availability:
 
     @cached_property
     def _busy_in_rollouts(self) -> list[Target]:
-        return store.busy_in_rollouts(self._tx, self._team_id)
+        return availability_store.busy_in_rollouts(self._tx, self._team_id)
 
     @cached_property
     def _busy(self) -> dict[Place, str]:
         placed = {
             target.place: target.step for target in self._busy_in_rollouts if self._placed and target.state != "failed"
         }
-        return {**placed, **store.targets_in_change(self._tx, self._team_id, micros(self._now))}
+        return {**placed, **availability_store.targets_in_change(self._tx, self._team_id, micros(self._now))}
 
     @cached_property
     def _broken(self) -> set[Place]:
@@ -252,18 +252,18 @@ class Availability:
 
     @cached_property
     def _in_maintenance(self) -> set[str]:
-        return maintenance.busy_scopes(self._tx, self._team_id) if self._maintenances else set()
+        return maintenance_store.busy_scopes(self._tx, self._team_id) if self._maintenances else set()
 
 
 def _read_scope(tx: Tx, team_id: str, key: str) -> Scope:
-    scope, hosts = Scope(store.cluster(tx, key)), store.hosts(tx, team_id, key)
+    scope, hosts = Scope(availability_store.cluster(tx, key)), availability_store.hosts(tx, team_id, key)
     on_node = {node: agent for agent, node, _ in hosts if node}
     # An agent without an inventory reports guest by guest, and only those of its own node.
     others = {agent.id: agent for agent, node, _ in hosts if not node}
     for agent, node, heard_at in hosts:
         host = Candidate("host", "host", agent.hostname, node or agent.hostname.partition(".")[0], (), agent, None)
         scope.machines[host.place[1]], scope.heard_at[agent.id] = host, heard_at
-    for guest in store.guests_of(tx, team_id, key):
+    for guest in availability_store.guests_of(tx, team_id, key):
         target, runner = f"{guest.kind}:{guest.vmid}", on_node.get(guest.node) or others.get(guest.reported_by)
         scope.machines[target] = Candidate(guest.kind, target, guest.name, guest.node, (), runner, None, guest)
     for entry in (scope.cluster and scope.cluster.ha) or ():

@@ -10,19 +10,18 @@ from typing import Any
 from nanny_ops.control.accounts import audit, request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.request_key import RequestKey
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import record_of
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import options, unprotected
 from nanny_ops.control.patching.forecast import Forecast, Work
-from nanny_ops.control.patching.store import batch_store as store
+from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.unprotected_store import of_parents
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
@@ -44,7 +43,7 @@ class Plan:
     """A planned batch: orders that are not yet stored, or the batch that the same request created before."""
 
     batch: Batch
-    orders: Sequence[tuple[Candidate, Operation]] = ()
+    orders: Sequence[tuple[Candidate, StoredOrder]] = ()
     #: The record to send for each order, built before the write transaction.
     records: Sequence[dict[str, Any]] = ()
     dry: bool = False
@@ -60,14 +59,17 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     """
     team_id = _team(person, request)
     idempotency = request_key.read(person, key, request)
-    if idempotency.name and (earlier := store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None:
+    if (
+        idempotency.name
+        and (earlier := batch_store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None
+    ):
         idempotency.require_same(earlier.request_digest)
         return Plan(earlier, repeated=True)
     if not request.all and selection.is_empty(request.select):
         raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
-    patch.check_arguments(request.order)
+    patch_kind.check_arguments(request.order)
     options.check(tx, request.order, "lxc:0", team_id)
-    order.parse_expiry(request.order.expires_at, now, order.MAX_EXPIRY)
+    order_service.parse_expiry(request.order.expires_at, now, order_service.MAX_EXPIRY)
     chosen = selection.choose(
         tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped, places=picked
     )
@@ -107,18 +109,18 @@ def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
     """
     batch, orders = planned.batch, [item for _, item in planned.orders]
     if batch.request_key:
-        earlier = store.by_request_key(tx, batch.request_key, request_key.since(now))
+        earlier = batch_store.by_request_key(tx, batch.request_key, request_key.since(now))
         if earlier is not None:
             RequestKey(batch.request_key, batch.request_digest or "").require_same(earlier.request_digest)
             return Plan(earlier, repeated=True)
-    known = agents.get_many(tx, {item.agent_id for item in orders})
+    known = agent_store.get_many(tx, {item.agent_id for item in orders})
     for item in known.values():
         if item.status == "revoked" or item.team_id != batch.team_id:
             raise Conflict(f"The agent on {item.hostname} was revoked or moved just now; place the batch again.")
-    store.add(tx, batch)
+    batch_store.add(tx, batch)
     with tx.together():
         for drafted, record in zip(orders, planned.records, strict=True):
-            operations.create(tx, drafted, record)
+            lifecycle.create(tx, drafted, record)
     counts = {"placed": len(orders), "left_out": len(batch.skipped)}
     audit.note(tx, "batch.create", batch.id, now, batch.team_id, **counts)
     _emit(tx, batch, "batch.placed", now, **counts, mode=batch.request["order"]["mode"])
@@ -127,13 +129,13 @@ def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
 
 def visible(tx: Tx, person: Person, key: str) -> Batch:
     """Return a batch of one of the person's teams. Raises NotFound."""
-    found = store.get(tx, key, person.teams)
+    found = batch_store.get(tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no batch '{key[:64]}'.")
     return found
 
 
-def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -> tuple[list[Operation], bool]:
+def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -> tuple[list[StoredOrder], bool]:
     """Cancel a bounded number of a batch's open orders; return them, and whether there may be more.
 
     ``before`` is the number that earlier calls have cancelled. Idempotent. Raises NotFound, Forbidden.
@@ -141,14 +143,14 @@ def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -
     batch = visible(tx, person, key)
     person.require(batch.team_id, "operator", "patch")
     reason = f"Cancelled with its batch by {person.email}."
-    found = store.open_orders(tx, batch.id, CANCEL_BATCH)
-    known = agents.get_many(tx, {item.agent_id for item in found})
+    found = batch_store.open_orders(tx, batch.id, CANCEL_BATCH)
+    known = agent_store.get_many(tx, {item.agent_id for item in found})
     with tx.together():
         tx.read_ahead({("agent", key): item for key, item in known.items()})
-        ended = [operations.cancel(tx, item, reason, now) for item in found]
+        ended = [lifecycle.cancel(tx, item, reason, now) for item in found]
     more = len(found) == CANCEL_BATCH
     if batch.cancelled_at is None and not more:
-        store.cancel(tx, batch.id, micros(now))
+        batch_store.cancel(tx, batch.id, micros(now))
         audit.note(tx, "batch.cancel", batch.id, now, batch.team_id, cancelled=before + len(ended))
         _emit(tx, batch, "batch.cancelled", now, cancelled=before + len(ended))
     return ended, more
@@ -156,7 +158,7 @@ def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -
 
 def detail(tx: Tx, batch: Batch) -> PatchBatch:
     """Return a batch as the API shows it, with each of its targets."""
-    orders = store.orders(tx, batch.id)
+    orders = batch_store.orders(tx, batch.id)
     counted = [(item.status, item.outcome, 1) for item in orders]
     waiting = sorted({item.reason for item in orders if Status(item.status) in OPEN and item.asked_at and item.reason})
     return replace(
@@ -170,8 +172,8 @@ def detail(tx: Tx, batch: Batch) -> PatchBatch:
 
 def page(tx: Tx, person: Person, limit: int, offset: int, id_prefix: str = "") -> tuple[list[PatchBatch], int]:
     """Return a page of batches, newest first, without their targets, and how many there are."""
-    found, total = store.page(tx, person.teams, limit, offset, id_prefix)
-    counts = store.summaries(tx, [batch.id for batch in found])
+    found, total = batch_store.page(tx, person.teams, limit, offset, id_prefix)
+    counts = batch_store.summaries(tx, [batch.id for batch in found])
     bare = of_parents(tx, [batch.id for batch in found])
     return [replace(to_response(batch, counts[batch.id]), unprotected=len(bare[batch.id])) for batch in found], total
 
@@ -204,8 +206,8 @@ def _orders(
     batch_id: str,
     now: datetime,
     picked: Picked,
-) -> tuple[list[tuple[Candidate, Operation]], list[Skipped]]:
-    placed: list[tuple[Candidate, Operation]] = []
+) -> tuple[list[tuple[Candidate, StoredOrder]], list[Skipped]]:
+    placed: list[tuple[Candidate, StoredOrder]] = []
     refused: list[Skipped] = []
     fields = {name: getattr(terms, name) for name in vars(terms)}
     for target in targets:
@@ -214,7 +216,7 @@ def _orders(
         vmid = "" if target.guest is None else f"{target.guest.kind}-{target.guest.vmid}"
         request = PatchRequest(**fields, agent_id=target.agent.id, vmid=vmid, as_shown=picked.get(target.place, ""))
         try:
-            draft = order.draft(tx, person, "patch", target.agent, request, now)
+            draft = order_service.draft(tx, person, "patch", target.agent, request, now)
         except NoScriptForTarget as error:
             refused.append(selection.skipped(target, "no_script", error.message))
         except (Conflict, ValidationFailed) as error:
@@ -228,8 +230,8 @@ def _orders(
 
 
 def _own_guest_last(
-    tx: Tx, team_id: str, orders: list[tuple[Candidate, Operation]]
-) -> list[tuple[Candidate, Operation]]:
+    tx: Tx, team_id: str, orders: list[tuple[Candidate, StoredOrder]]
+) -> list[tuple[Candidate, StoredOrder]]:
     """Mark the orders for the control plane's guests, which wait for all older ones of the batch."""
     own = own_machine.places(tx, team_id, [target for target, _ in orders])
     last = [
@@ -250,22 +252,22 @@ def preview(planned: Plan) -> PatchBatch:
 
 
 def _emit(tx: Tx, batch: Batch, kind: str, now: datetime, **detail: Any) -> None:
-    event = change.Change(kind, f"batch/{batch.id}", batch.id, detail=detail)
-    change.emit(tx, change.Place(batch.team_id, "", None, ""), [event], micros(now))
+    event = fleet_events.Change(kind, f"batch/{batch.id}", batch.id, detail=detail)
+    fleet_events.emit(tx, fleet_events.Place(batch.team_id, "", None, ""), [event], micros(now))
 
 
-def _target(operation: Operation) -> BatchTarget:
+def _target(order: StoredOrder) -> BatchTarget:
     return BatchTarget(
-        operation_id=operation.id,
-        agent_id=operation.agent_id,
-        target=operation.target,
-        name=operation.request.get("name", ""),
-        node=operation.request.get("node", ""),
-        status=operation.status,
-        outcome=operation.outcome,
-        reason=operation.reason,
-        package_count=(operation.result or {}).get("package_count"),
-        unprotected=unprotected.cause_of(operation),
+        operation_id=order.id,
+        agent_id=order.agent_id,
+        target=order.target,
+        name=order.request.get("name", ""),
+        node=order.request.get("node", ""),
+        status=order.status,
+        outcome=order.outcome,
+        reason=order.reason,
+        package_count=(order.result or {}).get("package_count"),
+        unprotected=unprotected.cause_of(order),
     )
 
 

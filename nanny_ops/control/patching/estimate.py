@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from math import ceil
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching.store import estimate_store as store
+from nanny_ops.control.patching.store import estimate_store
 from nanny_ops.protocol.clock import micros
 
 #: Scope and target, as in ``Upkeep``.
@@ -40,8 +40,8 @@ class Estimates:
 def load(tx: Tx, team_id: str, mode: str, now: datetime, agent_id: str = "") -> Estimates:
     """Read the history of a team's patches in a mode, and of its reboots; optionally of one agent only."""
     since = micros(now - HISTORY)
-    patches = store.longest(tx, team_id, "patch", mode, since, SAMPLE_SIZE, agent_id)
-    return Estimates(mode, patches, store.longest(tx, team_id, "reboot", "", since, SAMPLE_SIZE, agent_id))
+    patches = estimate_store.longest(tx, team_id, "patch", mode, since, SAMPLE_SIZE, agent_id)
+    return Estimates(mode, patches, estimate_store.longest(tx, team_id, "reboot", "", since, SAMPLE_SIZE, agent_id))
 
 
 def _seconds(duration: int | None, default: int) -> int:

@@ -11,20 +11,19 @@ from datetime import datetime
 from typing import Literal
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents import query as agent_query
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.capability import supports
-from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate, read_ahead
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.fleet.store import storage_store as storage
-from nanny_ops.control.patching import forecast_protection as protection
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.fleet.store import proxmox_store, storage_store
+from nanny_ops.control.patching import forecast_protection
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield, token_gap
-from nanny_ops.control.scripts.store import signature_store as signature
+from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol import times
@@ -73,7 +72,7 @@ class Forecast:
         self._policies: dict[str, PolicyReport | None] = {}
         self._closed: dict[str, str] = {}
         self._drafts: dict[object, tuple[str, str]] = {}
-        self._storages: dict[str, dict[str, dict[str, storage.Storage]]] = {}
+        self._storages: dict[str, dict[str, dict[str, storage_store.Storage]]] = {}
         read_ahead(tx, team_id, machines)
 
     def warnings(self, *, refusals: bool = False) -> list[str]:
@@ -84,7 +83,7 @@ class Forecast:
         names: dict[str, list[str]] = defaultdict(list)
         for machine in self._machines:
             if refusals and (refusal := self._draft(machine)[1]):
-                names[f"{refusal} {protection.NOT_PATCHED}"].append(machine.name)
+                names[f"{refusal} {forecast_protection.NOT_PATCHED}"].append(machine.name)
                 continue
             outlook = self.of(machine)
             for text in filter(None, (outlook.gap, *outlook.warnings)):
@@ -119,10 +118,10 @@ class Forecast:
             return Shield(remarks=remarks)
         if summary is None:
             return Shield(gap="A host has no snapshot or backup.")
-        guest = proxmox.known_guest(self._tx, summary.scope, summary.vmid)
+        guest = proxmox_store.known_guest(self._tx, summary.scope, summary.vmid)
         storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
         setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, falls_back)
-        shield = protection.of_guest(terms, setting, self._now)
+        shield = forecast_protection.of_guest(terms, setting, self._now)
         return replace(shield, remarks=[*shield.remarks, *remarks])
 
     def _of_token(self, machine: Candidate, token: JobToken, shield: Shield) -> Iterator[str]:
@@ -156,13 +155,13 @@ class Forecast:
             scripts = [script_id, *(hook.script_id for hook in self._work.terms.hooks)]
             for key in (key for key in scripts if self._signers(key, offline=offline) < rules.threshold):
                 needed = f"{rules.threshold} {'offline ' * offline}signature{'s' * (rules.threshold > 1)}"
-                yield f"{where} requires {needed}, which the script {key} lacks. {protection.NOT_PATCHED}"
+                yield f"{where} requires {needed}, which the script {key} lacks. {forecast_protection.NOT_PATCHED}"
 
     def _closed_times(self, machine: Candidate, rules: PolicyReport) -> str:
         """Return the rest of a sentence about a policy whose times do not include a start; empty if they do."""
         if rules.times is None or (self._work.terms.mode == "dry-run" and rules.dry_runs_anytime):
             return ""
-        node = proxmox.known_node(self._tx, machine.place[0], machine.node)
+        node = proxmox_store.known_node(self._tx, machine.place[0], machine.node)
         try:
             allowed = times.parse(rules.times, rules.time_zone or (node and node.body.get("timezone")) or "")
         except SettingsError:
@@ -174,7 +173,7 @@ class Forecast:
 
     def _signers(self, script_id: str, *, offline: bool) -> int:
         tx, teams = self._tx, [self._team_id]
-        found = tx.found(("signatures", script_id, *teams), lambda: signature.of_script(tx, script_id, teams))
+        found = tx.found(("signatures", script_id, *teams), lambda: signature_store.of_script(tx, script_id, teams))
         return len({item.key_id for item in found if not item.retired and not (offline and item.is_control_plane)})
 
     def _draft(self, machine: Candidate) -> tuple[str, str]:
@@ -189,25 +188,28 @@ class Forecast:
             request = PatchRequest(**vars(self._work.terms), agent_id=agent.id, vmid=vmid)
             person = Person("", "", "", is_admin=False, roles={agent.team_id: "operator"})
             try:
-                self._drafts[key] = patch.KIND.draft(self._tx, person, agent, request, self._now).script_id or "", ""
+                self._drafts[key] = (
+                    patch_kind.KIND.draft(self._tx, person, agent, request, self._now).script_id or "",
+                    "",
+                )
             except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
                 self._drafts[key] = "", error.message
         return self._drafts[key]
 
     def _policy(self, agent: Agent) -> PolicyReport | None:
         if agent.id not in self._policies:
-            self._policies[agent.id] = policy.get_policy(self._tx, agent)
+            self._policies[agent.id] = policies.get_policy(self._tx, agent)
         return self._policies[agent.id]
 
     def _ask_again(self, agent: Agent) -> None:
         """Let a request that can wait ask the agent first, since its owner may just have mended this."""
-        if not is_silent(agent, self._now) and (reported := policies.get_last(self._tx, agent.id, [agent.team_id])):
-            agent_query.record_forbidden(agent, reported.at)
+        if not is_silent(agent, self._now) and (reported := policy_store.get_last(self._tx, agent.id, [agent.team_id])):
+            query_service.record_forbidden(agent, reported.at)
 
-    def _storages_of(self, scope: str) -> dict[str, dict[str, storage.Storage]]:
+    def _storages_of(self, scope: str) -> dict[str, dict[str, storage_store.Storage]]:
         if scope not in self._storages:
             self._storages[scope] = {}
-            for (node, name), row in storage.of_scope(self._tx, scope).items():
+            for (node, name), row in storage_store.of_scope(self._tx, scope).items():
                 self._storages[scope].setdefault(node, {})[name] = row
         return self._storages[scope]
 

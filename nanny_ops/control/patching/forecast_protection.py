@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Any, Literal
 
 from nanny_ops.control.fleet.store.storage_store import Storage
-from nanny_ops.control.orders import capacity
+from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.policy import JobToken
 from nanny_ops.protocol.volume import MIN_FREE_BYTES, backup_gap
@@ -89,7 +89,7 @@ def _of_disks(guest: GuestSetting) -> Shield:
     for key, volume in sorted(disks.items()):
         if key.startswith("unused") or "media=cdrom" in volume:
             continue
-        if (found := capacity.VOLUME.match(volume)) is None:
+        if (found := order_capacity.VOLUME.match(volume)) is None:
             return Shield(gap=f"{key} is a bind mount or a device, which has no snapshots.")
         if (storage := guest.storages.get(found[1])) is None:
             doubt = doubt or f"The type of the storage {found[1]} is unknown."
@@ -144,4 +144,4 @@ def _trouble(storage: Storage, label: str) -> str:
 
 @lru_cache(maxsize=1024)
 def _is_disk(key: str) -> bool:
-    return capacity.DISK.fullmatch(key) is not None
+    return order_capacity.DISK.fullmatch(key) is not None

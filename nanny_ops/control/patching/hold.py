@@ -11,14 +11,14 @@ from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import options
-from nanny_ops.control.patching.store import hold_store as store
+from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.support.validators import tags
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -54,47 +54,47 @@ def with_holds(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, An
     return {**plain, "holds": [asdict(hold) for hold in held]} if held else plain
 
 
-def current(tx: Tx, found: Sequence[Operation], now: datetime) -> list[Operation]:
+def current(tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[StoredOrder]:
     """Return orders with their current holds; started or ended orders and other kinds are unchanged."""
     waiting = [order for order in found if order.kind == "patch" and Status(order.status) in NOT_STARTED]
-    rows = {team: store.active(tx, team, micros(now)) for team in {order.team_id for order in waiting}}
+    rows = {team: hold_store.active(tx, team, micros(now)) for team in {order.team_id for order in waiting}}
     matched = _matched(tx, waiting, rows)
     fresh = {order.id: replace(order, request=with_holds(order.request, held)) for order, held in matched}
     return [fresh.get(order.id, order) for order in found]
 
 
-def open_in(tx: Tx, team_id: str, rows: Sequence[HeldPackage]) -> list[Operation]:
+def open_in(tx: Tx, team_id: str, rows: Sequence[HeldPackage]) -> list[StoredOrder]:
     """Return a team's open patches whose targets one of these exceptions applies to, oldest first."""
-    return [order for order, held in _matched(tx, operations.open_patches(tx, team_id), {team_id: rows}) if held]
+    return [order for order, held in _matched(tx, order_store.open_patches(tx, team_id), {team_id: rows}) if held]
 
 
-def begin(tx: Tx, operation: Operation, now: datetime, *, amends: bool) -> tuple[Operation, str]:
+def begin(tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
     """Return a patch with its current holds, and a refusal if its agent cannot be sent a new exclusion.
 
     On PostgreSQL this locks the team's exceptions until the transaction ends.
     """
-    if operation.kind != "patch":
-        return operation, ""
-    store.lock(tx, operation.team_id, shared=True)
-    [fresh] = current(tx, [operation], now)
-    if amends or fresh.request == operation.request:
+    if order.kind != "patch":
+        return order, ""
+    hold_store.lock(tx, order.team_id, shared=True)
+    [fresh] = current(tx, [order], now)
+    if amends or fresh.request == order.request:
         return fresh, ""
-    known = set(options.excluded(operation.request))
+    known = set(options.excluded(order.request))
     missed = [hold for hold in options.holds(fresh.request) if hold.name not in known]
-    if not missed or operation.request["mode"] == "dry-run":
-        return operation, ""
+    if not missed or order.request["mode"] == "dry-run":
+        return order, ""
     reason = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"
-    return operation, f"{reason} This version of the agent cannot update the order; place it again."
+    return order, f"{reason} This version of the agent cannot update the order; place it again."
 
 
 def _matched(
-    tx: Tx, found: Sequence[Operation], rows: Mapping[str, Sequence[HeldPackage]]
-) -> list[tuple[Operation, list[Hold]]]:
+    tx: Tx, found: Sequence[StoredOrder], rows: Mapping[str, Sequence[HeldPackage]]
+) -> list[tuple[StoredOrder, list[Hold]]]:
     if not any(rows.values()):
         return [(order, []) for order in found]
-    known = agents.get_many(tx, {order.agent_id for order in found})
+    known = agent_store.get_many(tx, {order.agent_id for order in found})
     numbers = {order.vmid for order in found if order.vmid is not None}
-    places = store.tagged(tx, {_scope(agent) for agent in known.values()}, numbers)
+    places = hold_store.tagged(tx, {_scope(agent) for agent in known.values()}, numbers)
     return [
         (order, of(rows[order.team_id], known[order.agent_id], places.get(_key(order, known)), order.target))
         for order in found
@@ -105,5 +105,5 @@ def _scope(agent: Agent) -> str:
     return agent.cluster_pk or agent.id
 
 
-def _key(operation: Operation, known: Mapping[str, Agent]) -> tuple[str, int | None]:
-    return _scope(known[operation.agent_id]), operation.vmid
+def _key(order: StoredOrder, known: Mapping[str, Agent]) -> tuple[str, int | None]:
+    return _scope(known[order.agent_id]), order.vmid

@@ -8,14 +8,13 @@ from operator import attrgetter
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.fleet.store import proxmox_store as inventory
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import hold, options, package_pattern
-from nanny_ops.control.patching.store import hold_store as store
-from nanny_ops.control.patching.store import package_store as packages
+from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
@@ -55,21 +54,21 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
         created_at=micros(now),
         expires_at=_expiry(request.expires_at, now),
     )
-    store.lock(tx, row.team_id)
-    active = store.active(tx, row.team_id, micros(now))
+    hold_store.lock(tx, row.team_id)
+    active = hold_store.active(tx, row.team_id, micros(now))
     for earlier in active:
         if IDENTITY(earlier) == IDENTITY(row):
             return earlier, False
     if len(active) >= MAX_HOLDS:
         raise ValidationFailed(f"package: a team can have {MAX_HOLDS} exceptions; remove some first.", field="package")
-    store.add(tx, row)
+    hold_store.add(tx, row)
     _emit(tx, row, "create", now)
     return row, True
 
 
 def visible(tx: Tx, person: Person, key: str) -> HeldPackage:
     """Return an exception of one of the person's teams. Raises NotFound."""
-    found = store.get(tx, key, person.teams)
+    found = hold_store.get(tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no package exception '{key[:64]}'.")
     return found
@@ -82,9 +81,9 @@ def remove(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage:
     """
     row = visible(tx, person, key)
     person.require(row.team_id, "operator", "patch")
-    store.lock(tx, row.team_id)
+    hold_store.lock(tx, row.team_id)
     if row.removed_at is None:
-        store.remove(tx, row.id, micros(now))
+        hold_store.remove(tx, row.id, micros(now))
         _emit(tx, row, "remove", now)
     return visible(tx, person, key)
 
@@ -103,7 +102,7 @@ def reach(tx: Tx, row: HeldPackage, now: datetime) -> Reach:
 
 def hint(tx: Tx, row: HeldPackage) -> str:
     """Return a warning if an exception matches no package that the team's orders have listed, else an empty text."""
-    known = packages.names(tx, row.team_id)
+    known = package_store.names(tx, row.team_id)
     if any(package_pattern.first_match(name, [row.package]) for name in known):
         return ""
     warning = f"'{row.package}' matches no package that an order has listed so far; the hold applies once one does."
@@ -153,12 +152,12 @@ def _team(tx: Tx, person: Person, request: ExceptionRequest) -> str:
     if request.scope in {"fleet", "group"}:
         return person.team_for("operator", "patch")
     if request.scope == "host":
-        agent = agents.get(tx, request.agent_id, person.teams)
+        agent = agent_store.get(tx, request.agent_id, person.teams)
         if agent is None:
             raise NotFound(f"There is no agent '{request.agent_id}'.")
         team_id = agent.team_id
     else:
-        guest = inventory.guest(tx, request.guest_id, person.teams)
+        guest = proxmox_store.guest(tx, request.guest_id, person.teams)
         if guest is None:
             raise NotFound(f"There is no guest '{request.guest_id}'.")
         team_id = guest.team_id
@@ -188,11 +187,13 @@ def _emit(tx: Tx, row: HeldPackage, verb: str, now: datetime) -> None:
     detail = {"package": row.package, "scope": row.scope, "object": row.object, "reason": row.reason}
     audit.note(tx, f"exception.{verb}", row.id, now, row.team_id, **detail)
     kind = "exception.added" if verb == "create" else "exception.removed"
-    event = change.Change(kind, f"package/{row.package}", row.id, row.package, detail={**detail, "by": tx.caller.id})
-    change.emit(tx, change.Place(row.team_id, "", None, ""), [event], micros(now))
+    event = fleet_events.Change(
+        kind, f"package/{row.package}", row.id, row.package, detail={**detail, "by": tx.caller.id}
+    )
+    fleet_events.emit(tx, fleet_events.Place(row.team_id, "", None, ""), [event], micros(now))
 
 
-def _unreached(order: Operation) -> UnaffectedOrder:
+def _unreached(order: StoredOrder) -> UnaffectedOrder:
     mode = str(order.request["mode"])
     return UnaffectedOrder(operation_id=order.id, agent_id=order.agent_id, target=order.target, mode=mode)
 

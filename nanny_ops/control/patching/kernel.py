@@ -9,9 +9,9 @@ from typing import Any, Literal
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
-from nanny_ops.control.orders.store import order_store as orders
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import Status
 
 #: An agent reports its kernel at its start, but that reading may arrive after the result of the reboot.
@@ -21,11 +21,11 @@ REMEDY = "Correct its boot loader and reboot it, or pin the kernel that runs ('p
 
 def expected(tx: Tx, agent: Agent) -> str:
     """Return the kernel of a host's next boot by its last patch or dry run; empty if unknown."""
-    found = upkeep.find(tx, agent.cluster_pk or agent.id, upkeep.host_key(agent.id))
+    found = patch_status_store.find(tx, agent.cluster_pk or agent.id, patch_status_store.host_key(agent.id))
     return str(found.body.get("kernel_newest", "")) if found else ""
 
 
-def verify(agent: Agent, reboot: Operation | None) -> tuple[Literal["ok", "unknown", "failed"], str]:
+def verify(agent: Agent, reboot: StoredOrder | None) -> tuple[Literal["ok", "unknown", "failed"], str]:
     """Return whether a host runs the expected kernel after a reboot, and why not."""
     if reboot is None or (wanted := reboot.request.get("kernel")) in (None, agent.kernel_version):
         return "ok", ""
@@ -34,13 +34,13 @@ def verify(agent: Agent, reboot: Operation | None) -> tuple[Literal["ok", "unkno
     return "failed", f"After its reboot it runs the kernel {agent.kernel_version or '?'}, not {wanted}. {REMEDY}"
 
 
-def futile_reason(tx: Tx, patch: Operation, report: Mapping[str, Any]) -> str:
+def futile_reason(tx: Tx, patch: StoredOrder, report: Mapping[str, Any]) -> str:
     """Return why a reboot will not help: it is only required for a kernel that the last one did not start."""
     running, newest = report.get("kernel_running"), report.get("kernel_newest")
     if patch.target != "host" or not newest or running == newest or len(report.get("reboot_why", ())) > 1:
         return ""
     filters = {"agent_id": patch.agent_id, "target": "host", "status": Status.COMPLETED.value}
-    last, _ = orders.page(tx, "reboot", [patch.team_id], 1, 0, **filters)
+    last, _ = order_store.page(tx, "reboot", [patch.team_id], 1, 0, **filters)
     if not last or last[0].request.get("kernel") != newest:
         return ""
     return f"Its last reboot started the kernel {running}, not {newest}, so it is not rebooted again. {REMEDY}"

@@ -10,22 +10,19 @@ import msgspec
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import guest_system
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.fleet.store import snapshot_store as snapshots
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.fleet import guest_system, patch_status
+from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.orders import leases, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, waiting_for
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import hold, options, package_pattern, preview
-from nanny_ops.control.patching.store import hold_store as exceptions
-from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.patching.store import hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store.script_store import Script
@@ -74,7 +71,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         options.check(tx, request, target.name, agent.team_id)
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
-        held = hold.of(exceptions.active(tx, agent.team_id, micros(now)), agent, place, target.name)
+        held = hold.of(hold_store.active(tx, agent.team_id, micros(now)), agent, place, target.name)
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
         spec = _without({**{name: getattr(request, name) for name in SPEC_FIELDS}, **options.to_stored(request)}, held)
@@ -84,22 +81,22 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             options.require_one_argument(spec)
         script = _choose_script(tx, agent, target, request.script_id)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
-        policy.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
+        policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
         return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
 
-    def to_record(self, operation: Operation) -> PatchRecord:
+    def to_record(self, order: StoredOrder) -> PatchRecord:
         """Return a patch as its agent gets it."""
-        spec = operation.request
+        spec = order.request
         return PatchRecord(
-            id=operation.id,
-            agent_id=operation.agent_id,
+            id=order.id,
+            agent_id=order.agent_id,
             mode=spec["mode"],
-            script_id=operation.script_id or "",
-            script_url=f"/api/patches/{operation.script_id}/script",
+            script_id=order.script_id or "",
+            script_url=f"/api/patches/{order.script_id}/script",
             script_args=spec.get("script_args", ""),
-            lxc_id=operation.target.replace(":", "-") if operation.target.startswith("lxc:") else "",
-            vmid=str(operation.vmid or ""),
-            target=operation.target,
+            lxc_id=order.target.replace(":", "-") if order.target.startswith("lxc:") else "",
+            vmid=str(order.vmid or ""),
+            target=order.target,
             dry_run_probes=spec.get("dry_run_probes", False),
             holds=options.holds(spec),
             **options.restored(spec),
@@ -107,9 +104,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             only=spec.get("only", []),
             security_only=spec.get("security_only", False),
             timeout_seconds=spec["timeout_seconds"],
-            expires_at=stamp(from_micros(operation.expires_at)),
-            created_at=stamp(from_micros(operation.created_at)),
-            status=operation.status,
+            expires_at=stamp(from_micros(order.expires_at)),
+            created_at=stamp(from_micros(order.created_at)),
+            status=order.status,
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
@@ -117,33 +114,33 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         sent = msgspec.convert(record, PatchRecord)
         return {**{name: getattr(sent, name) for name in SPEC_FIELDS}, **options.to_stored(sent)}
 
-    def to_response(self, operation: Operation) -> PatchOperation:
+    def to_response(self, order: StoredOrder) -> PatchOperation:
         """Return a patch as the API shows it, without its packages."""
-        return to_response(operation)
+        return to_response(order)
 
-    def to_responses(self, tx: Tx, found: Sequence[Operation], now: datetime) -> list[PatchOperation]:
+    def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[PatchOperation]:
         """Return patches for lists; pending ones show the packages that they would exclude if they started now."""
         return [to_response(item) for item in hold.current(tx, found, now)]
 
-    def to_detail(self, tx: Tx, operation: Operation, now: datetime) -> PatchOperation:
+    def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> PatchOperation:
         """Return a patch with its package list and its report."""
-        if operation.result is None:
-            return self.to_responses(tx, [operation], now)[0]
-        body = patches.report_of(tx, operation.id)
-        report = None if body is None else _current(tx, operation, patch_report.restored(body))
-        found = replace(to_response(operation, patches.changes_of(tx, operation.id)), report=report)
-        return replace(found, differences=preview.differences(tx, operation, found))
+        if order.result is None:
+            return self.to_responses(tx, [order], now)[0]
+        body = patch_store.report_of(tx, order.id)
+        report = None if body is None else _current(tx, order, patch_report.restored(body))
+        found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
+        return replace(found, differences=preview.differences(tx, order, found))
 
 
 KIND = PatchKind()
 
 
-def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> Operation:
+def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> StoredOrder:
     """Release the target of an ended order whose agent has not reported the end of its script. Idempotent.
 
     Raises NotFound, Forbidden, and Conflict while it is open: an open order must be cancelled first.
     """
-    operation = order.get(tx, person, operation_id, KIND.name)
+    operation = order_service.get(tx, person, operation_id, KIND.name)
     person.require(operation.team_id, "operator", "patch")
     if Status(operation.status) not in ENDED:
         raise Conflict(
@@ -151,27 +148,27 @@ def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> Operati
         )
     if operation.held_until is None:
         return operation
-    lease.release(tx, operation, now)
+    leases.release(tx, operation, now)
     about = {"agent": operation.agent_id, "target": operation.target}
     audit.note(tx, "patch.release", operation.id, now, operation.team_id, **about)
     return replace(operation, held_until=None)
 
 
-def to_response(operation: Operation, packages: list[PackageChange] | None = None) -> PatchOperation:
+def to_response(order: StoredOrder, packages: list[PackageChange] | None = None) -> PatchOperation:
     """Return an operation as the API shows it."""
-    spec, result = operation.request, operation.result or {}
+    spec, result = order.request, order.result or {}
     return PatchOperation(
-        id=operation.id,
-        agent_id=operation.agent_id,
+        id=order.id,
+        agent_id=order.agent_id,
         mode=spec["mode"],
-        status=operation.status,
-        outcome=operation.outcome,
-        reason=operation.reason,
-        target=operation.target,
-        lxc_id=operation.target.replace(":", "-") if operation.target.startswith("lxc:") else "",
-        vmid=str(operation.vmid or ""),
-        script_id=operation.script_id or "",
-        script_url=f"/api/patches/{operation.script_id}/script",
+        status=order.status,
+        outcome=order.outcome,
+        reason=order.reason,
+        target=order.target,
+        lxc_id=order.target.replace(":", "-") if order.target.startswith("lxc:") else "",
+        vmid=str(order.vmid or ""),
+        script_id=order.script_id or "",
+        script_url=f"/api/patches/{order.script_id}/script",
         script_args=spec["script_args"],
         **options.restored(spec),
         exclude=options.excluded(spec),
@@ -179,37 +176,37 @@ def to_response(operation: Operation, packages: list[PackageChange] | None = Non
         only=spec["only"],
         security_only=spec["security_only"],
         timeout_seconds=spec["timeout_seconds"],
-        created_by=operation.created_by,
+        created_by=order.created_by,
         as_shown=spec.get("as_shown", ""),
-        batch_id=operation.batch_id or "",
-        created_at=stamp(from_micros(operation.created_at)),
-        updated_at=stamp(from_micros(operation.updated_at)),
-        expires_at=stamp(from_micros(operation.expires_at)),
-        delivered_at=stamp_micros(operation.delivered_at),
-        started_at=stamp_micros(operation.started_at),
-        finished_at=stamp_micros(operation.finished_at),
-        waiting_for=waiting_for(operation),
-        silent_since=stamp_micros(operation.silent_at) if operation.status == Status.RUNNING else None,
-        holds_until=stamp_micros(operation.held_until),
+        batch_id=order.batch_id or "",
+        created_at=stamp(from_micros(order.created_at)),
+        updated_at=stamp(from_micros(order.updated_at)),
+        expires_at=stamp(from_micros(order.expires_at)),
+        delivered_at=stamp_micros(order.delivered_at),
+        started_at=stamp_micros(order.started_at),
+        finished_at=stamp_micros(order.finished_at),
+        waiting_for=waiting_for(order),
+        silent_since=stamp_micros(order.silent_at) if order.status == Status.RUNNING else None,
+        holds_until=stamp_micros(order.held_until),
         duration=result.get("duration"),
         exit_code=result.get("exit_code"),
         stdout_truncated=result.get("stdout_truncated", False),
         stderr_truncated=result.get("stderr_truncated", False),
         package_count=result.get("package_count"),
         package_list=packages,
-        outputs_dropped_at=stamp_micros(operation.outputs_dropped_at),
+        outputs_dropped_at=stamp_micros(order.outputs_dropped_at),
         unprotected=result.get("unprotected", ""),
         history=[ReplacedResult(**past) for past in result.get("history", [])],
     )
 
 
-def _current(tx: Tx, operation: Operation, report: PatchReport) -> PatchReport:
+def _current(tx: Tx, order: StoredOrder, report: PatchReport) -> PatchReport:
     """Return a report with whether the snapshot or backup has been removed since."""
     shield = report.protection
-    if shield is None or not shield.name or operation.vmid is None:
+    if shield is None or not shield.name or order.vmid is None:
         return report
-    row = snapshots.named(tx, upkeep.place(tx, operation)[0], operation.vmid, shield.kind, shield.name)
-    gone = row is not None and row.state not in snapshots.EXISTING_STATES
+    row = snapshot_store.named(tx, patch_status.place(tx, order)[0], order.vmid, shield.kind, shield.name)
+    gone = row is not None and row.state not in snapshot_store.EXISTING_STATES
     return replace(report, protection=replace(shield, removed_since=True)) if gone else report
 
 
@@ -248,7 +245,7 @@ def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Scri
     guest, families = target.guest, [agent.platform, agent.platform_family]
     if guest is not None:
         families = guest_system.system_names(guest) or families
-    words = upkeep.system_names(tx, agent, target.name, families)
+    words = patch_status.system_names(tx, agent, target.name, families)
     if guest is not None and guest.kind == "qemu" and not named(words):
         raise NoScriptForTarget(f"{guest_system.unknown_reason(tx, guest)} Or name a script with script_id.")
     return scripts.for_families(tx, words)

@@ -10,10 +10,10 @@ from univers.versions import DebianVersion
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.agent_service import health
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import options
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import package_store as store
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import Outcome, Status
@@ -43,7 +43,7 @@ MAX_NAMED = 5
 
 def remember(
     tx: Tx,
-    operation: Operation,
+    order: StoredOrder,
     changes: Iterable[PackageChange] | None,
     now: datetime,
     report: PatchReport | None = None,
@@ -54,38 +54,36 @@ def remember(
     applied change leaves nothing pending for its package, unless it was rolled back. What a run has left uninstalled
     stays pending, with the reason.
     """
-    if operation.target != "host":
-        store.adopt(tx, operation.agent_id, operation.target)
-    planned, undone = operation.request.get("mode") == "dry-run", bool(report and report.rolled_back)
-    completed = operation.status == Status.COMPLETED and changes is not None
+    if order.target != "host":
+        package_store.adopt(tx, order.agent_id, order.target)
+    planned, undone = order.request.get("mode") == "dry-run", bool(report and report.rolled_back)
+    completed = order.status == Status.COMPLETED and changes is not None
     # The list of an apply that failed otherwise may name packages that are half installed.
-    reliable = completed or planned or undone or operation.outcome == Outcome.PARTIAL
+    reliable = completed or planned or undone or order.outcome == Outcome.PARTIAL
     listed = {change.name: change for change in changes or () if reliable}
     installed = not (planned or undone)
-    before = {row.name: row for row in store.pending_of(tx, operation.agent_id, operation.target)}
+    before = {row.name: row for row in package_store.pending_of(tx, order.agent_id, order.target)}
     rows = {
-        name: _row(
-            operation, change, now, installed=installed, left_because=Outcome.ROLLED_BACK.value if undone else ""
-        )
+        name: _row(order, change, now, installed=installed, left_because=Outcome.ROLLED_BACK.value if undone else "")
         for name, change in listed.items()
         if change.action not in GONE
     }
     for left in report.left if report else ():
-        if row := _left_row(operation, left, rows.get(left.name), before.get(left.name), now, installed=installed):
+        if row := _left_row(order, left, rows.get(left.name), before.get(left.name), now, installed=installed):
             rows[left.name] = row
-    store.drop(tx, operation.agent_id, operation.target, listed.keys() - rows.keys() if installed else ())
-    store.remember(tx, rows.values())
-    if completed and planned and covers_all_packages(operation):
-        excluded = options.excluded(operation.request)  # not every script reports what it has left
+    package_store.drop(tx, order.agent_id, order.target, listed.keys() - rows.keys() if installed else ())
+    package_store.remember(tx, rows.values())
+    if completed and planned and covers_all_packages(order):
+        excluded = options.excluded(order.request)  # not every script reports what it has left
         settled = [
             row for name, row in before.items() if not (name in listed or name in rows or first_match(name, excluded))
         ]
-        store.mark_up_to_date(tx, operation.agent_id, operation.target, settled, operation.id, micros(now))
+        package_store.mark_up_to_date(tx, order.agent_id, order.target, settled, order.id, micros(now))
 
 
 def describe_left(tx: Tx, agent_id: str, target: str) -> str:
     """Say which security fixes the last orders have left uninstalled, and why; empty if there are none."""
-    left = [row for row in store.pending_of(tx, agent_id, target) if row.left_because and row.installed]
+    left = [row for row in package_store.pending_of(tx, agent_id, target) if row.left_because and row.installed]
     fixes, unrated = ([row for row in left if row.security is rating] for rating in (True, None))
     return " ".join(
         f"{start} {_name_with_reasons(rows)}."
@@ -99,20 +97,20 @@ def describe_reason(left_because: str) -> str:
     return REASONS.get(left_because) or left_because.replace("_", " ")
 
 
-def _name_with_reasons(rows: Sequence[store.Package]) -> str:
+def _name_with_reasons(rows: Sequence[package_store.Package]) -> str:
     named = ", ".join(f"{row.name} ({describe_reason(row.left_because)})" for row in rows[:MAX_NAMED])
     return f"{named} and {len(rows) - MAX_NAMED} more" if rows[MAX_NAMED:] else named
 
 
 def _left_row(
-    operation: Operation,
+    order: StoredOrder,
     left: RemainingPackage,
-    changed: store.Package | None,
-    known: store.Package | None,
+    changed: package_store.Package | None,
+    known: package_store.Package | None,
     now: datetime,
     *,
     installed: bool,
-) -> store.Package | None:
+) -> package_store.Package | None:
     """Return the row of a package that a run has left; None if it does not count as pending.
 
     An ordinary update that the package manager itself holds back does not count: no order could install it.
@@ -123,10 +121,10 @@ def _left_row(
     security = False if left.why == "not_security" else left.security
     if security is None and known and known.candidate == left.version:  # older agents do not pass the rating on
         security = known.security
-    if security is False and left.why in store.LEFT_BY_MANAGER:
+    if security is False and left.why in package_store.LEFT_BY_MANAGER:
         return None
     change = PackageChange(name=left.name, old_version=old, version=left.version, security=security)
-    return _row(operation, change, now, installed=False, left_because=left.why or "unknown")
+    return _row(order, change, now, installed=False, left_because=left.why or "unknown")
 
 
 @dataclass(frozen=True)
@@ -138,7 +136,13 @@ class Page:
 
 
 def find(
-    tx: Tx, person: Person, wanted: store.PackageFilter, below: str | None, limit: int, offset: int, now: datetime
+    tx: Tx,
+    person: Person,
+    wanted: package_store.PackageFilter,
+    below: str | None,
+    limit: int,
+    offset: int,
+    now: datetime,
 ) -> Page:
     """Find the hosts and guests with a package; ``below`` selects installed versions that are older.
 
@@ -147,7 +151,7 @@ def find(
     bound = None if below is None else _version(below)
     if below is not None and bound is None:
         raise ValidationFailed(f"below: '{below}' is not a valid Debian package version.", field="below")
-    found = store.list_targets(tx, person.teams, wanted)
+    found = package_store.list_targets(tx, person.teams, wanted)
     if bound is not None:
         older = {version for version in {row.installed for row in found} if version and _is_below(version, bound)}
         found = [row for row in found if row.installed in older]
@@ -166,7 +170,7 @@ def _is_below(installed: str, bound: DebianVersion) -> bool:
     return version is None or bool(version < bound)
 
 
-def _to_response(row: store.PackageOnTarget, now: datetime) -> dict[str, Any]:
+def _to_response(row: package_store.PackageOnTarget, now: datetime) -> dict[str, Any]:
     return {
         **{name: getattr(row, name) for name in ("name", "installed", "candidate", "security", "target")},
         "pending": bool(row.installed) and row.installed != row.candidate,
@@ -184,23 +188,23 @@ def _to_response(row: store.PackageOnTarget, now: datetime) -> dict[str, Any]:
 
 
 def _row(
-    operation: Operation, change: PackageChange, now: datetime, *, installed: bool, left_because: str
-) -> store.Package:
-    return store.Package(
-        agent_id=operation.agent_id,
-        target=operation.target,
+    order: StoredOrder, change: PackageChange, now: datetime, *, installed: bool, left_because: str
+) -> package_store.Package:
+    return package_store.Package(
+        agent_id=order.agent_id,
+        target=order.target,
         name=change.name,
-        team_id=operation.team_id,
+        team_id=order.team_id,
         installed=change.version if installed else change.old_version,
         candidate=change.version,
         security=None if installed else change.security,
-        operation_id=operation.id,
+        operation_id=order.id,
         seen_at=micros(now),
         left_because=left_because,
     )
 
 
-def covers_all_packages(operation: Operation) -> bool:
+def covers_all_packages(order: StoredOrder) -> bool:
     """Check whether the order covered all packages; if not, a missing package means nothing."""
-    spec = operation.request
+    spec = order.request
     return not (spec.get("only") or spec.get("security_only"))

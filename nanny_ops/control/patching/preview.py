@@ -9,12 +9,12 @@ from dataclasses import fields, replace
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import options
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import Status
@@ -54,7 +54,7 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
             raise ValidationFailed(f"{name}: is inherited from the dry run of as_shown; omit it.", field=name)
     if request.mode != "apply":
         raise ValidationFailed("as_shown: is for mode apply.", field="as_shown")
-    dry = order.get(tx, person, request.as_shown, "patch")
+    dry = order_service.get(tx, person, request.as_shown, "patch")
     if (dry.agent_id, dry.target) != (request.agent_id, target):
         raise Conflict(f"{dry.id} was for {dry.target} of {dry.agent_id}; order a dry run of this target first.")
     if dry.request["mode"] != "dry-run" or dry.status != Status.COMPLETED:
@@ -66,21 +66,21 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
     }
     script = scripts.named(tx, dry.script_id or "", [dry.team_id])
     following = {"remove"} if script.name in RPM_MANAGERS else {"install", "remove"}
-    chosen = [change for change in patches.changes_of(tx, dry.id) if change.action not in following]
+    chosen = [change for change in patch_store.changes_of(tx, dry.id) if change.action not in following]
     names = _names(dry, chosen, {hold.name for hold in held})
     return replace(
         request, **taken | {"only": [] if script.name in FULL_UPGRADE_MANAGERS else names, "script_id": script.id}
     )
 
 
-def differences(tx: Tx, operation: Operation, found: PatchOperation) -> list[Difference] | None:
+def differences(tx: Tx, order: StoredOrder, found: PatchOperation) -> list[Difference] | None:
     """Return how the result of an ended order differs from its dry run; None if that cannot be determined."""
     if not found.as_shown or found.finished_at is None or found.package_list is None:
         return None
-    if operations.get(tx, found.as_shown, "patch", [operation.team_id]) is None:
+    if order_store.get(tx, found.as_shown, "patch", [order.team_id]) is None:
         return None
     # A script reports only what remained of ``only``; which packages an exception had removed is known only here.
-    shown, reasons = patches.changes_of(tx, found.as_shown), {hold.name: hold.reason for hold in found.holds}
+    shown, reasons = patch_store.changes_of(tx, found.as_shown), {hold.name: hold.reason for hold in found.holds}
     held = [
         RemainingPackage(name=package.name, why="exception", reason=reasons[pattern])
         for package in shown
@@ -110,7 +110,7 @@ def find_differences(
     ]
 
 
-def _names(dry: Operation, changes: Sequence[PackageChange], held: Collection[str]) -> list[str]:
+def _names(dry: StoredOrder, changes: Sequence[PackageChange], held: Collection[str]) -> list[str]:
     names = [change.name for change in changes]
     if not names:
         raise Conflict(f"{dry.id} shows no package to upgrade, so there is nothing to do as shown.")

@@ -12,22 +12,18 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.fleet import snapshot as snapshots
+from nanny_ops.control.fleet import patch_status, snapshot
 from nanny_ops.control.fleet.snapshot_status import LastReadings
-from nanny_ops.control.fleet.store import proxmox_store as inventory
-from nanny_ops.control.fleet.store import selection_store as selection
-from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.fleet.store import proxmox_store, selection_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, MANAGED_STATES, Filter, Snapshot
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as orders
+from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import prune_store as store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.feature import PRUNE
@@ -68,23 +64,23 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
         del succeeded
         return {"removals": [asdict(removal) for removal in _plain(result)]}
 
-    def on_end(self, tx: Tx, operation: Operation, result: PruneResult, now: datetime) -> None:
+    def on_end(self, tx: Tx, order: StoredOrder, result: PruneResult, now: datetime) -> None:
         """Store the outcome for each snapshot, with the reason if it was not removed."""
-        _store_outcomes(tx, operation, _plain(result), now)
+        _store_outcomes(tx, order, _plain(result), now)
 
-    def to_record(self, operation: Operation) -> PruneRecord:
+    def to_record(self, order: StoredOrder) -> PruneRecord:
         """Return an order as its agent gets it."""
         return PruneRecord(
-            id=operation.id,
-            agent_id=operation.agent_id,
-            lxc_id=f"lxc-{operation.vmid}" if operation.target.startswith("lxc:") else "",
-            vmid=str(operation.vmid),
-            target=operation.target,
-            snapshots=[Doomed(**snapshot) for snapshot in operation.request["snapshots"]],
-            status=operation.status,
-            timeout_seconds=operation.request["timeout_seconds"],
-            expires_at=stamp(from_micros(operation.expires_at)),
-            created_at=stamp(from_micros(operation.created_at)),
+            id=order.id,
+            agent_id=order.agent_id,
+            lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
+            vmid=str(order.vmid),
+            target=order.target,
+            snapshots=[Doomed(**snapshot) for snapshot in order.request["snapshots"]],
+            status=order.status,
+            timeout_seconds=order.request["timeout_seconds"],
+            expires_at=stamp(from_micros(order.expires_at)),
+            created_at=stamp(from_micros(order.created_at)),
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
@@ -92,26 +88,26 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
         sent = msgspec.convert(record, PruneRecord)
         return {"snapshots": [asdict(item) for item in sent.snapshots], "timeout_seconds": sent.timeout_seconds}
 
-    def to_response(self, operation: Operation) -> Prune:
+    def to_response(self, order: StoredOrder) -> Prune:
         """Return an order as the API shows it."""
-        spec, result = operation.request, operation.result or {}
+        spec, result = order.request, order.result or {}
         return Prune(
-            id=operation.id,
-            agent_id=operation.agent_id,
-            target=operation.target,
-            vmid=str(operation.vmid),
+            id=order.id,
+            agent_id=order.agent_id,
+            target=order.target,
+            vmid=str(order.vmid),
             guest=spec.get("name", ""),
-            status=operation.status,
-            outcome=operation.outcome,
-            reason=operation.reason,
+            status=order.status,
+            outcome=order.outcome,
+            reason=order.reason,
             snapshots=[snapshot["name"] for snapshot in spec["snapshots"]],
             removals=[Removal(**removal) for removal in result.get("removals", ())],
-            created_by=operation.created_by,
-            created_at=stamp(from_micros(operation.created_at)),
-            updated_at=stamp(from_micros(operation.updated_at)),
-            expires_at=stamp(from_micros(operation.expires_at)),
-            started_at=stamp_micros(operation.started_at),
-            finished_at=stamp_micros(operation.finished_at),
+            created_by=order.created_by,
+            created_at=stamp(from_micros(order.created_at)),
+            updated_at=stamp(from_micros(order.updated_at)),
+            expires_at=stamp(from_micros(order.expires_at)),
+            started_at=stamp_micros(order.started_at),
+            finished_at=stamp_micros(order.finished_at),
         )
 
 
@@ -148,14 +144,14 @@ def place(
     )
     found, _ = snapshot_store.page(tx, teams, wanted, MAX_ROWS, 0)
     to_remove = _to_remove(found, keep, hours, micros(now))
-    until = micros(orders.parse_expiry(request.expires_at, now, KIND.lifetime))
+    until = micros(order_service.parse_expiry(request.expires_at, now, KIND.lifetime))
     created, skipped = _orders(tx, to_remove, person.id, until, now)
     if len(created) > MAX_ORDERS:
         raise ValidationFailed(
             f"{len(created)} guests match, and one request may cover at most {MAX_ORDERS}; narrow it."
         )
     if not request.dry:
-        created = [operations.create(tx, order) for order in created]
+        created = [lifecycle.create(tx, order) for order in created]
     orders_ = [KIND.to_response(order) for order in created]
     if request.dry:
         orders_ = [replace(order, id="", status="") for order in orders_]
@@ -168,7 +164,7 @@ def is_due(tx: Tx, now: datetime) -> bool:
     return bool(snapshot_store.expired(tx, micros(now), 1))
 
 
-def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
+def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[StoredOrder]:
     """Order the removal of expired snapshots; those that cannot be removed are retried a day later."""
     due = snapshot_store.expired(tx, micros(now), limit)
     for row in due:
@@ -178,22 +174,22 @@ def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[Operation]:
     for row in due:
         if row.id in reasons and (found := snapshot_store.find(tx, row.id, [row.team_id])) is not None:
             snapshot_store.put(tx, replace(found, reason=reasons[row.id]), known=True)
-    return [operations.create(tx, order) for order in orders]
+    return [lifecycle.create(tx, order) for order in orders]
 
 
 def _require_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
     """Check that the agent, guest or cluster of a request exists. Raises NotFound, Forbidden."""
     if request.agent_id:
-        agent = agents.get(tx, request.agent_id, person.teams)
+        agent = agent_store.get(tx, request.agent_id, person.teams)
         if agent is None:
             raise NotFound(f"There is no agent '{request.agent_id}'.")
         person.require(agent.team_id, "operator", "patch")
     if request.guest_id:
-        guest = inventory.guest(tx, request.guest_id, person.teams)
+        guest = proxmox_store.guest(tx, request.guest_id, person.teams)
         if guest is None:
             raise NotFound(f"There is no guest '{request.guest_id}'.")
         person.require(guest.team_id, "operator", "patch")
-    names = inventory.names(tx, person.teams, "cluster") if request.cluster else {}
+    names = proxmox_store.names(tx, person.teams, "cluster") if request.cluster else {}
     if request.cluster and request.cluster not in {*names, *names.values()}:
         raise NotFound(f"There is no cluster '{request.cluster}'.")
 
@@ -215,7 +211,7 @@ def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, n
 
 def _orders(
     tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: int, now: datetime
-) -> tuple[list[Operation], list[KeptSnapshot]]:
+) -> tuple[list[StoredOrder], list[KeptSnapshot]]:
     """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""
     choice = _Choice.of(tx, to_remove, now)
     kept, removals = [], dict[tuple[str, int], list[Snapshot]]()
@@ -245,13 +241,13 @@ class _Choice:
 
     @classmethod
     def of(cls, tx: Tx, to_remove: Sequence[Snapshot], now: datetime) -> "_Choice":
-        reporting = selection.reporting(tx, {row.team_id for row in to_remove})
+        reporting = selection_store.reporting(tx, {row.team_id for row in to_remove})
         return cls(
             guests=snapshot_store.guests_of(tx, to_remove),
             readings=LastReadings.of(tx, {row.scope for row in to_remove}, now),
             busy=snapshot_store.in_use(tx, to_remove, micros(now)),
             reporting=reporting,
-            agents=agents.get_many(tx, set(reporting.values())),
+            agents=agent_store.get_many(tx, set(reporting.values())),
         )
 
     def agent(self, row: Snapshot) -> Agent | None:
@@ -275,17 +271,17 @@ class _Choice:
             return "no_agent", f"No agent runs on {guest.node}."
         if PRUNE not in agent.features:
             return "cannot", f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot; update it."
-        for other in store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):
+        for other in prune_store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):
             return "ordered", f"{other.id} is {other.status}."
         try:
-            policy.require_allowed(tx, agent, KIND.name, row.vmid, now)
+            policies.require_allowed(tx, agent, KIND.name, row.vmid, now)
         except Conflict as error:
             return "refused", error.message
         return "", ""
 
     def operation(
         self, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: int, now: datetime
-    ) -> Operation:
+    ) -> StoredOrder:
         """Return the order that removes some snapshots of a guest."""
         guest, agent = self.guests[place], self.agent(snapshots[0])
         assert agent is not None  # noqa: S101  checked before
@@ -293,7 +289,7 @@ class _Choice:
         spec = {"snapshots": named, "timeout_seconds": DEFAULT_TIMEOUT, "name": guest.name, "node": guest.node}
         created = Draft(target=f"{guest.kind}:{guest.vmid}", vmid=guest.vmid, spec=spec)
         return replace(
-            orders.build(KIND.name, agent, created, actor, from_micros(until), now), team_id=snapshots[0].team_id
+            order_service.build(KIND.name, agent, created, actor, from_micros(until), now), team_id=snapshots[0].team_id
         )
 
 
@@ -301,20 +297,20 @@ def _plain(result: PruneResult) -> list[Removal]:
     return [replace(removal, reason=plain(removal.reason), upid=plain(removal.upid)) for removal in result.removals]
 
 
-def _store_outcomes(tx: Tx, operation: Operation, removals: Iterable[Removal], now: datetime) -> None:
+def _store_outcomes(tx: Tx, order: StoredOrder, removals: Iterable[Removal], now: datetime) -> None:
     """Store the outcome for each named snapshot, with the reason if it was not removed."""
-    scope, _ = upkeep.place(tx, operation)
-    named = {removal["name"] for removal in operation.request["snapshots"]}
+    scope, _ = patch_status.place(tx, order)
+    named = {removal["name"] for removal in order.request["snapshots"]}
     for removal in removals:
         row = (
-            snapshot_store.named(tx, scope, operation.vmid or 0, "snapshot", removal.name)
+            snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", removal.name)
             if removal.name in named
             else None
         )
         if row is None or row.state not in EXISTING_STATES:
             continue
         if removal.outcome in STATE_BY_RESULT:
-            by = operation.id if removal.outcome == "removed" else None
-            snapshots.mark(tx, row, STATE_BY_RESULT[removal.outcome], micros(now), removed_by=by, reason=removal.reason)
+            by = order.id if removal.outcome == "removed" else None
+            snapshot.mark(tx, row, STATE_BY_RESULT[removal.outcome], micros(now), removed_by=by, reason=removal.reason)
         else:
             snapshot_store.put(tx, replace(row, reason=removal.reason), known=True)

@@ -9,17 +9,17 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.capability import VM_REBOOT, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store import lease_store as targets
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import lease_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import kernel
-from nanny_ops.control.patching.store import reboot_store as store
+from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
 from nanny_ops.protocol.feature import REBOOT
@@ -49,7 +49,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         if target.name.startswith("qemu:") and not supports(agent, VM_REBOOT):
             raise ValidationFailed(f"vmid: {CONTAINERS}", field="vmid")
-        policy.require_allowed(tx, agent, self.name, target.vmid, now)
+        policies.require_allowed(tx, agent, self.name, target.vmid, now)
         _require_no_other(tx, agent, target)
         spec = {"reason": plain(request.reason), "timeout_seconds": request.timeout_seconds, "force": request.force}
         if target.vmid is None and (expected := kernel.expected(tx, agent)):
@@ -62,25 +62,25 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             raise ValidationFailed("after must differ from before, or the reboot is not proved.", field="after")
         return {"before": plain(result.before), "after": plain(result.after)}
 
-    def to_record(self, operation: Operation) -> RebootRecord:
+    def to_record(self, order: StoredOrder) -> RebootRecord:
         """Return a reboot as its agent gets it."""
         return RebootRecord(
-            id=operation.id,
-            agent_id=operation.agent_id,
-            lxc_id=f"lxc-{operation.vmid}" if operation.target.startswith("lxc:") else "",
-            vmid=str(operation.vmid or ""),
-            target=operation.target,
-            expires_at=stamp(from_micros(operation.expires_at)),
-            reason=operation.request["reason"],
-            requested_at=stamp(from_micros(operation.created_at)),
-            status=operation.status,
-            timeout_seconds=operation.request["timeout_seconds"],
-            acknowledged_at=stamp_micros(operation.started_at) or "",
-            completed_at=stamp_micros(operation.finished_at) or "",
-            error_message=operation.reason,
-            keep_quorum=operation.request.get("keep_quorum", False),
-            allow_quorum_loss=operation.request.get("allow_quorum_loss", False),
-            force=operation.request.get("force", False),
+            id=order.id,
+            agent_id=order.agent_id,
+            lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
+            vmid=str(order.vmid or ""),
+            target=order.target,
+            expires_at=stamp(from_micros(order.expires_at)),
+            reason=order.request["reason"],
+            requested_at=stamp(from_micros(order.created_at)),
+            status=order.status,
+            timeout_seconds=order.request["timeout_seconds"],
+            acknowledged_at=stamp_micros(order.started_at) or "",
+            completed_at=stamp_micros(order.finished_at) or "",
+            error_message=order.reason,
+            keep_quorum=order.request.get("keep_quorum", False),
+            allow_quorum_loss=order.request.get("allow_quorum_loss", False),
+            force=order.request.get("force", False),
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
@@ -88,29 +88,29 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         sent = msgspec.convert(record, RebootRecord)
         return {"reason": plain(sent.reason), "timeout_seconds": sent.timeout_seconds, "force": sent.force}
 
-    def to_response(self, operation: Operation) -> Reboot:
+    def to_response(self, order: StoredOrder) -> Reboot:
         """Return a reboot as the API shows it."""
-        result = operation.result or {}
+        result = order.result or {}
         return Reboot(
-            id=operation.id,
-            agent_id=operation.agent_id,
-            target=operation.target,
-            lxc_id=f"lxc-{operation.vmid}" if operation.target.startswith("lxc:") else "",
-            vmid=str(operation.vmid or ""),
-            status=operation.status,
-            outcome=operation.outcome,
-            reason=operation.request["reason"],
-            explanation=operation.reason,
-            timeout_seconds=operation.request["timeout_seconds"],
-            created_by=operation.created_by,
-            created_at=stamp(from_micros(operation.created_at)),
-            updated_at=stamp(from_micros(operation.updated_at)),
-            expires_at=stamp(from_micros(operation.expires_at)),
-            acknowledged_at=stamp_micros(operation.started_at),
-            finished_at=stamp_micros(operation.finished_at),
+            id=order.id,
+            agent_id=order.agent_id,
+            target=order.target,
+            lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
+            vmid=str(order.vmid or ""),
+            status=order.status,
+            outcome=order.outcome,
+            reason=order.request["reason"],
+            explanation=order.reason,
+            timeout_seconds=order.request["timeout_seconds"],
+            created_by=order.created_by,
+            created_at=stamp(from_micros(order.created_at)),
+            updated_at=stamp(from_micros(order.updated_at)),
+            expires_at=stamp(from_micros(order.expires_at)),
+            acknowledged_at=stamp_micros(order.started_at),
+            finished_at=stamp_micros(order.finished_at),
             before=result.get("before", ""),
             after=result.get("after", ""),
-            force=operation.request.get("force", False),
+            force=order.request.get("force", False),
         )
 
 
@@ -118,8 +118,8 @@ KIND = RebootKind()
 
 
 def _require_no_other(tx: Tx, agent: Agent, target: Target) -> None:
-    scope = targets.scope_of(tx, agent.id, target.vmid)
-    targets.lock_target(tx, scope, target.name)
-    other = store.open_on(tx, scope, target.name)
+    scope = lease_store.scope_of(tx, agent.id, target.vmid)
+    lease_store.lock_target(tx, scope, target.name)
+    other = reboot_store.open_on(tx, scope, target.name)
     if other is not None:
         raise Conflict(f"The reboot {other.id} of {target.name} is {other.status}.", id=other.id, status=other.status)

@@ -13,15 +13,12 @@ import msgspec
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_kind
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import leases, lifecycle, order_kind, order_service
 from nanny_ops.control.orders.order_kind import Draft
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp
 from nanny_ops.protocol.operation import MOVES, AckAnswer, Kind, Status
@@ -40,7 +37,7 @@ def find_lost(tx: Tx, agent: HostAgent, known: KnownOrders, keep_days: int, now:
     Raises ValidationFailed.
     """
     changed = {key: _instant("orders", at, now) for key, at in known.orders.items() if _ID.fullmatch(key)}
-    found = store.get_many(tx, changed)
+    found = order_store.get_many(tx, changed)
     # An order ends here before its agent notes that.
     since = micros(now - timedelta(days=keep_days) + timedelta(hours=1)) if keep_days else 0
     return [key for key, at in changed.items() if (_awaits_result(found[key], agent) if key in found else at > since)]
@@ -53,24 +50,24 @@ def recover(tx: Tx, agent: HostAgent, order_id: str, ran: RecoveredOrder, now: d
     """
     started_at = _instant("started_at", ran.started_at, now)
     finished_at = max(started_at, _instant("finished_at", ran.finished_at, now)) if ran.finished_at else None
-    if store.find(tx, order_id) is None:
-        created = operations.create(tx, _rebuild(tx, agent, order_id, ran.record, started_at, now))
+    if order_store.find(tx, order_id) is None:
+        created = lifecycle.create(tx, _rebuild(tx, agent, order_id, ran.record, started_at, now))
         audit.note(tx, "order.recover", order_id, now, created.team_id, kind=created.kind, started_at=ran.started_at)
-    operation = operations.owned(tx, agent, order_id)
-    answer = lease.adopt(tx, operation, ran.claim, started_at, now)
-    if answer.proceed and finished_at and operation.claim in (None, ran.claim):
-        store.change(tx, order_id, finished_at=finished_at)
+    order = lifecycle.owned(tx, agent, order_id)
+    answer = leases.adopt(tx, order, ran.claim, started_at, now)
+    if answer.proceed and finished_at and order.claim in (None, ran.claim):
+        order_store.change(tx, order_id, finished_at=finished_at)
     return answer
 
 
-def _awaits_result(operation: Operation, agent: HostAgent) -> bool:
-    return operation.agent_id == agent.id and operation.result is None and bool(MOVES[Status(operation.status)])
+def _awaits_result(order: StoredOrder, agent: HostAgent) -> bool:
+    return order.agent_id == agent.id and order.result is None and bool(MOVES[Status(order.status)])
 
 
 def _rebuild(
     tx: Tx, caller: HostAgent, order_id: str, record: dict[str, Any], started_at: int, now: datetime
-) -> Operation:
-    if (agent := agents.find(tx, caller.id)) is None:
+) -> StoredOrder:
+    if (agent := agent_store.find(tx, caller.id)) is None:
         raise NotFound(f"There is no agent '{caller.id}'.")
     kind = str(record.get("kind"))
     if (
@@ -79,7 +76,7 @@ def _rebuild(
         or (record.get("id"), record.get("agent_id")) != (order_id, agent.id)
     ):
         raise ValidationFailed("record: it is no order of this agent with this ID.", field="record")
-    built = order.build(order_kind.find(kind).name, agent, _draft(kind, record), agent.id, now, now)
+    built = order_service.build(order_kind.find(kind).name, agent, _draft(kind, record), agent.id, now, now)
     return replace(built, id=order_id, created_at=started_at)
 
 

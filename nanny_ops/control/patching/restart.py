@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies as policy
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import target as order_target
@@ -30,7 +30,7 @@ class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
         if self.name not in agent.features:
             raise Conflict(f"The agent on {agent.hostname} cannot restart services; update it.")
         target = order_target.find(tx, agent, request.vmid)
-        policy.require_allowed(tx, agent, self.name, target.vmid, now)
+        policies.require_allowed(tx, agent, self.name, target.vmid, now)
         spec = {"unit": request.unit, "timeout_seconds": request.timeout_seconds}
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
 

@@ -11,15 +11,13 @@ import structlog
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.fleet import snapshot
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import patch_status, snapshot
+from nanny_ops.control.orders import leases, lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package, unprotected
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, NotFound, OperationMismatch, ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
 from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status
@@ -53,26 +51,26 @@ class OutputSize:
 class Ingested:
     """The result of an upload: ``counts`` is False if an earlier result is kept; ``new`` is True for the first."""
 
-    operation: Operation
+    operation: StoredOrder
     message: str
     counts: bool
     new: bool = False
 
 
-def expected(tx: Tx, agent: HostAgent, operation_id: str) -> Operation:
+def expected(tx: Tx, agent: HostAgent, operation_id: str) -> StoredOrder:
     """Return the agent's patch operation. Raises NotFound, or Forbidden for another agent's."""
-    operation = with_script(tx, agent, operation_id)
-    if operation.kind != "patch":
+    order = with_script(tx, agent, operation_id)
+    if order.kind != "patch":
         raise NotFound(f"There is no patch operation '{operation_id}'.")
-    return operation
+    return order
 
 
-def with_script(tx: Tx, agent: HostAgent, operation_id: str) -> Operation:
+def with_script(tx: Tx, agent: HostAgent, operation_id: str) -> StoredOrder:
     """Return the agent's order that runs a script. Raises NotFound, or Forbidden for another agent's."""
-    operation = operations.owned(tx, agent, operation_id)
-    if operation.script_id is None and operation.kind != "patch":
+    order = lifecycle.owned(tx, agent, operation_id)
+    if order.script_id is None and order.kind != "patch":
         raise NotFound(f"There is no order '{operation_id}' that runs a script.")
-    return operation
+    return order
 
 
 def report_steps(tx: Tx, agent: HostAgent, operation_id: str, steps: Sequence[Step], now: datetime) -> None:
@@ -80,39 +78,39 @@ def report_steps(tx: Tx, agent: HostAgent, operation_id: str, steps: Sequence[St
 
     Raises NotFound, Forbidden, and Conflict where the result is known.
     """
-    operation = expected(tx, agent, operation_id)
-    if operation.result is not None:
-        raise Conflict(f"The operation is {operation.status}.", status=operation.status)
-    _emit_steps(tx, operation, steps, _step_outcomes(tx, operation), now)
+    order = expected(tx, agent, operation_id)
+    if order.result is not None:
+        raise Conflict(f"The operation is {order.status}.", status=order.status)
+    _emit_steps(tx, order, steps, _step_outcomes(tx, order), now)
 
 
 def report_output(tx: Tx, agent: HostAgent, operation_id: str, stream: str, size: int, now: datetime) -> None:
     """Log that an output has grown to ``size`` final bytes. Raises NotFound, Forbidden."""
-    events.emit_output(tx, with_script(tx, agent, operation_id), stream, size, micros(now))
+    event_store.emit_output(tx, with_script(tx, agent, operation_id), stream, size, micros(now))
 
 
 def _emit_rest(
-    tx: Tx, operation: Operation, report: PatchReport | None, outputs: Mapping[str, OutputSize], now: datetime
+    tx: Tx, order: StoredOrder, report: PatchReport | None, outputs: Mapping[str, OutputSize], now: datetime
 ) -> None:
     """Log a result's steps and output that were not reported yet; the output comes before the end of the script."""
     steps = report.steps if report else []
     script = next((place for place, step in enumerate(steps) if step.name == SCRIPT), len(steps))
-    known = _step_outcomes(tx, operation) if steps else {}
+    known = _step_outcomes(tx, order) if steps else {}
     begun = [replace(step, outcome=RUNNING) for step in steps[script : script + 1]]
-    _emit_steps(tx, operation, [*steps[:script], *begun], known, now)
+    _emit_steps(tx, order, [*steps[:script], *begun], known, now)
     for stream, output in outputs.items():
         if output.size:
-            events.emit_output(tx, operation, stream, output.size, micros(now), earlier=output.earlier)
-    _emit_steps(tx, operation, steps, known, now)
+            event_store.emit_output(tx, order, stream, output.size, micros(now), earlier=output.earlier)
+    _emit_steps(tx, order, steps, known, now)
 
 
-def _step_outcomes(tx: Tx, operation: Operation) -> dict[int, str]:
+def _step_outcomes(tx: Tx, order: StoredOrder) -> dict[int, str]:
     """Return the outcome of each step that was logged, by its number."""
-    found = events.of_order(tx, operation.id, 0, 2 * MAX_STEPS, type_=STEP)
+    found = event_store.of_order(tx, order.id, 0, 2 * MAX_STEPS, type_=STEP)
     return {event.data["number"]: event.data["outcome"] for event in found}
 
 
-def _emit_steps(tx: Tx, operation: Operation, steps: Sequence[Step], known: dict[int, str], now: datetime) -> None:
+def _emit_steps(tx: Tx, order: StoredOrder, steps: Sequence[Step], known: dict[int, str], now: datetime) -> None:
     """Log steps that have begun or ended; ``known`` are the outcomes so far, and is updated."""
     found = []
     for number, step in enumerate(steps, 1):
@@ -123,19 +121,19 @@ def _emit_steps(tx: Tx, operation: Operation, steps: Sequence[Step], known: dict
         if step.outcome != RUNNING:
             step_data |= {"reason": plain(step.reason), "duration_ms": step.duration_ms}
         found.append((STEP, step_data))
-    events.emit_all(tx, operation, found, micros(now))
+    event_store.emit_all(tx, order, found, micros(now))
 
 
-def identity_fields(operation: Operation, metadata: ResultMetadata) -> bytes:
+def identity_fields(order: StoredOrder, metadata: ResultMetadata) -> bytes:
     """Return the fields that identify a result: all except when and by whom it was sent.
 
     Raises OperationMismatch, and Fenced if another claim holds the lease.
     """
-    if metadata.operation_id != operation.id:
+    if metadata.operation_id != order.id:
         raise OperationMismatch(
-            f"The metadata is about '{metadata.operation_id[:64]}', the address about '{operation.id}'."
+            f"The metadata is about '{metadata.operation_id[:64]}', the address about '{order.id}'."
         )
-    lease.check(operation, metadata.lease, metadata.claim)
+    leases.check(order, metadata.lease, metadata.claim)
     fields = asdict(metadata)
     for name in ("timestamp", "lease", "claim"):
         del fields[name]
@@ -158,44 +156,44 @@ def ingest(
     Raises Fenced if another claim holds the lease. ``listed`` is False if the script printed no package list, so that a
     missing package means nothing.
     """
-    operation = expected(tx, agent, operation_id)
-    held = (operation.result or {}).get("receipt")
+    order = expected(tx, agent, operation_id)
+    held = (order.result or {}).get("receipt")
     if held == receipt:
-        return Ingested(operation, "Patch results uploaded successfully", counts=True)
-    lease.check(operation, metadata.lease, metadata.claim)
-    to, outcome, reason = verdict(operation, metadata)
-    if held is not None or (to not in MOVES[Status(operation.status)] and to != operation.status):
-        log.warning("second result", operation=operation.id, held=operation.outcome, refused=outcome)
-        _release_target(tx, operation, metadata, now)
-        return Ingested(operation, f"The operation has ended as {operation.status}; its first result is kept.", False)
-    _emit_rest(tx, operation, metadata.report, outputs, now)
-    kept = _kept(operation, metadata, receipt)
-    if cause := _cleaned(unprotected.cause_in(operation, metadata, outcome)):
+        return Ingested(order, "Patch results uploaded successfully", counts=True)
+    leases.check(order, metadata.lease, metadata.claim)
+    to, outcome, reason = verdict(order, metadata)
+    if held is not None or (to not in MOVES[Status(order.status)] and to != order.status):
+        log.warning("second result", operation=order.id, held=order.outcome, refused=outcome)
+        _release_target(tx, order, metadata, now)
+        return Ingested(order, f"The operation has ended as {order.status}; its first result is kept.", False)
+    _emit_rest(tx, order, metadata.report, outputs, now)
+    kept = _kept(order, metadata, receipt)
+    if cause := _cleaned(unprotected.cause_in(order, metadata, outcome)):
         kept["unprotected"], reason = cause, f"{reason} {unprotected.WORDS}: {cause}".strip()
-    ended = _end(tx, operation, to, metadata, now, result=kept, outcome=outcome.value, reason=reason, silent_at=None)
+    ended = _end(tx, order, to, metadata, now, result=kept, outcome=outcome.value, reason=reason, silent_at=None)
     _release_target(tx, ended, metadata, now)
     changes = [_plain(change) for change in metadata.package_list]
-    patches.add_changes(tx, ended, changes)
+    patch_store.add_changes(tx, ended, changes)
     report = None
     if metadata.report is not None:
-        body = _clean_report(metadata.report, operation)
-        patches.add_report(tx, ended, body)
+        body = _clean_report(metadata.report, order)
+        patch_store.add_report(tx, ended, body)
         report = restored(body)
     package.remember(tx, ended, changes if listed else None, now, report)
     snapshot.remember(tx, ended, metadata.report, now)
     has_looked = to is Status.COMPLETED or outcome is Outcome.PARTIAL
     is_complete = has_looked and listed and package.covers_all_packages(ended)
-    upkeep.remember(tx, ended, metadata.report, now, is_complete=is_complete)
+    patch_status.remember(tx, ended, metadata.report, now, is_complete=is_complete)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
 
-def _release_target(tx: Tx, operation: Operation, metadata: ResultMetadata, now: datetime) -> None:
+def _release_target(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now: datetime) -> None:
     """Release the target, unless the agent cannot know whether the script has ended, as on a cloned machine."""
     if not metadata.may_run:
-        lease.release(tx, operation, now)
+        leases.release(tx, order, now)
 
 
-def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Outcome, str]:
+def verdict(order: StoredOrder, metadata: ResultMetadata) -> tuple[Status, Outcome, str]:
     """Return the status, outcome and reason of a result.
 
     Agents that implement only the published agent API report just ``success``. If a result also has an outcome, the
@@ -213,20 +211,20 @@ def verdict(operation: Operation, metadata: ResultMetadata) -> tuple[Status, Out
         code = "a code other than 0" if metadata.exit_code is None else f"exit code {metadata.exit_code}"
         reason = f"The script ended with {code}; its stderr may show why."
     to = STATUS_BY_OUTCOME.get(outcome, Status.FAILED)
-    possible = to in MOVES[Status(operation.status)] or to == operation.status
+    possible = to in MOVES[Status(order.status)] or to == order.status
     return to if possible else Status.FAILED, outcome, reason
 
 
-def _end(tx: Tx, operation: Operation, to: Status, metadata: ResultMetadata, now: datetime, **values: Any) -> Operation:
+def _end(tx: Tx, order: StoredOrder, to: Status, metadata: ResultMetadata, now: datetime, **values: Any) -> StoredOrder:
     values["outputs_dropped_at"] = None
-    if operation.started_at is None:
+    if order.started_at is None:
         values["started_at"] = _instant(metadata.started_at)
-    if to != operation.status:
-        return operations.move(tx, operation, to, now, **values)
-    return operations.change(tx, operation, updated_at=micros(now), **values)
+    if to != order.status:
+        return lifecycle.move(tx, order, to, now, **values)
+    return lifecycle.change(tx, order, updated_at=micros(now), **values)
 
 
-def _kept(operation: Operation, metadata: ResultMetadata, receipt: str) -> dict[str, Any]:
+def _kept(order: StoredOrder, metadata: ResultMetadata, receipt: str) -> dict[str, Any]:
     return {
         "receipt": receipt,
         "duration": metadata.duration,
@@ -235,15 +233,15 @@ def _kept(operation: Operation, metadata: ResultMetadata, receipt: str) -> dict[
         "stdout_truncated": metadata.stdout_truncated,
         "stderr_truncated": metadata.stderr_truncated,
         "package_count": len(metadata.package_list),
-        "history": _history(operation),
+        "history": _history(order),
     }
 
 
-def _history(operation: Operation) -> list[dict[str, Any]]:
-    if operation.outcome is None:
+def _history(order: StoredOrder) -> list[dict[str, Any]]:
+    if order.outcome is None:
         return []
-    past = {"status": operation.status, "outcome": operation.outcome, "reason": operation.reason}
-    return [{**past, "at": stamp_micros(operation.finished_at)}]
+    past = {"status": order.status, "outcome": order.outcome, "reason": order.reason}
+    return [{**past, "at": stamp_micros(order.finished_at)}]
 
 
 def _instant(text: str) -> int | None:
@@ -265,9 +263,9 @@ def _plain(change: PackageChange) -> PackageChange:
     )
 
 
-def _clean_report(report: PatchReport, operation: Operation) -> dict[str, Any]:
+def _clean_report(report: PatchReport, order: StoredOrder) -> dict[str, Any]:
     """Return a report ready to store; scripts know only exclusions, the order knows which of them are exceptions."""
-    held = {hold["name"]: hold["reason"] for hold in operation.request.get("holds", ())}
+    held = {hold["name"]: hold["reason"] for hold in order.request.get("holds", ())}
     left = [
         replace(package, why=EXCEPTION, reason=held[pattern])
         if package.why == EXCLUDED and (pattern := first_match(package.name, held))

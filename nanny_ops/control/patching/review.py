@@ -8,16 +8,14 @@ from typing import NamedTuple
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet import patch_status, selection
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import batches, preview
 from nanny_ops.control.patching.batches import MAX_TARGETS, Picked
 from nanny_ops.control.patching.forecast import Forecast, Work
-from nanny_ops.control.patching.store import batch_store
-from nanny_ops.control.patching.store import review_store as store
+from nanny_ops.control.patching.store import batch_store, review_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import OPEN, Status
@@ -60,7 +58,7 @@ def of_host(agent: Agent) -> Proposal:
 
 def repeat(tx: Tx, batch: Batch, wanted: PatchTerms) -> Proposal:
     """Return a dry run of a batch's targets, with the wanted exclusions and protection."""
-    picked = {upkeep.place(tx, order): "" for order in batch_store.orders(tx, batch.id)}
+    picked = {patch_status.place(tx, order): "" for order in batch_store.orders(tx, batch.id)}
     terms = replace(_terms(batch, wanted), mode="dry-run", exclude=wanted.exclude, security_only=wanted.security_only)
     return _proposal(batch, terms, picked)
 
@@ -82,12 +80,12 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> P
     if len(idle) == len(completed):
         raise Conflict("The dry run shows nothing to install.")
     # A target whose dry run failed is kept, so that it is listed as skipped.
-    picked = {upkeep.place(tx, order): order.id for order in orders if order.id not in idle}
+    picked = {patch_status.place(tx, order): order.id for order in orders if order.id not in idle}
     defaults = {name: getattr(DRY_RUN, name) for name in preview.INHERITED_FIELDS}
     return _proposal(batch, replace(terms, mode="apply", **defaults), picked)
 
 
-def propose_protection(tx: Tx, batch: Batch, orders: Sequence[Operation], now: datetime) -> tuple[Protect, list[str]]:
+def propose_protection(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime) -> tuple[Protect, list[str]]:
     """Return the protection that the review of an ended dry run proposes, and what would not work with it."""
     shown = batches.to_response(batch, [])
     due = [order for order in orders if order.status == Status.COMPLETED and (order.result or {}).get("package_count")]
@@ -95,18 +93,18 @@ def propose_protection(tx: Tx, batch: Batch, orders: Sequence[Operation], now: d
     terms = replace(shown.order, mode="apply", protect=usual if shown.order.protect == "none" else shown.order.protect)
     if shown.order.mode != "dry-run" or not due or any(order.status in OPEN for order in orders):
         return terms.protect, []
-    places, select = {upkeep.place(tx, order) for order in due}, replace(shown.select, updates="")
+    places, select = {patch_status.place(tx, order) for order in due}, replace(shown.select, updates="")
     chosen = selection.choose(tx, batch.team_id, select, Select(), start_stopped=terms.start_stopped, places=places)
     return terms.protect, Forecast(tx, batch.team_id, Work(terms, [now]), chosen.targets, now).warnings(refusals=True)
 
 
-def count_skipped(tx: Tx, orders: Sequence[Operation]) -> list[tuple[tuple[str, str, str], int]]:
+def count_skipped(tx: Tx, orders: Sequence[StoredOrder]) -> list[tuple[tuple[str, str, str], int]]:
     """Count the targets by name, keyword and reason of each skipped package.
 
     A patch with ``as_shown`` handles only the packages that were shown, so those that its dry run skipped count too.
     """
     pairs = [(order.request.get("as_shown", ""), order.id) for order in orders if order.result is not None]
-    reports = store.skipped_packages(tx, {key for pair in pairs for key in pair})
+    reports = review_store.skipped_packages(tx, {key for pair in pairs for key in pair})
     counts: Counter[tuple[str, str, str]] = Counter()
     for pair in pairs:
         by_name = {package["name"]: package for key in pair for package in reports.get(key, ())}

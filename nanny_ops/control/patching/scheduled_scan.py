@@ -10,20 +10,18 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as team
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.capability import SCHEDULED_SCAN, supports
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import duplicate_store
+from nanny_ops.control.agents.store import agent_store, duplicate_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.fleet.store import patch_status_store as store
-from nanny_ops.control.fleet.store import selection_store as selection
+from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.fleet.store import patch_status_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.feature import QEMU
@@ -52,10 +50,10 @@ class Target:
 def find_due(tx: Tx, interval: timedelta, now: datetime) -> list[Target]:
     """Return the targets that are due for a scan, at most one for each agent that is not scanning."""
     due: dict[str, Target] = {}
-    busy = store.busy(tx, SCAN_AUTHOR)
-    for team_id in team.every(tx):
-        known = store.of_teams(tx, [team_id])
-        scanners = agents.get_many(tx, {row.agent_id for row in known.values() if row.agent_id})
+    busy = patch_status_store.busy(tx, SCAN_AUTHOR)
+    for team_id in team_store.every(tx):
+        known = patch_status_store.of_teams(tx, [team_id])
+        scanners = agent_store.get_many(tx, {row.agent_id for row in known.values() if row.agent_id})
         for target in _targets(tx, team_id, now):
             agent_id = target.agent.id
             if agent_id in busy or agent_id in due or len(due) >= BATCH_SIZE:
@@ -66,9 +64,9 @@ def find_due(tx: Tx, interval: timedelta, now: datetime) -> list[Target]:
     return list(due.values())
 
 
-def place(tx: Tx, due: Iterable[Target], now: datetime) -> list[Operation]:
+def place(tx: Tx, due: Iterable[Target], now: datetime) -> list[StoredOrder]:
     """Order dry runs; one that cannot be ordered is recorded with the reason and tried again an interval later."""
-    return [operation for target in due for operation in _place(tx, target, now)]
+    return [order for target in due for order in _place(tx, target, now)]
 
 
 def due_at(target: Target, kept: Upkeep | None, interval: timedelta) -> datetime:
@@ -84,13 +82,13 @@ def _is_lost(kept: Upkeep | None, scanners: Mapping[str, Agent], now: datetime) 
     """Return whether the target's last scan succeeded and its agent has gone silent since."""
     if kept is None or (kept.tried_at or 0) > (kept.looked_at or 0):
         return False
-    scanner = upkeep.scanned_by(kept, scanners)
+    scanner = patch_status.scanned_by(kept, scanners)
     return scanner is not None and is_silent(scanner, now)
 
 
 def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
     """Yield the targets of each agent that can scan: its host, then the guests that run on its node."""
-    enrolled, _ = agents.page(tx, [team_id], upkeep.MAX_ROWS, 0)
+    enrolled, _ = agent_store.page(tx, [team_id], patch_status.MAX_ROWS, 0)
     duplicates = duplicate_store.of_team(tx, team_id, micros(now))
     capable = [
         agent
@@ -98,9 +96,9 @@ def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
         if agent.status != "revoked" and supports(agent, SCHEDULED_SCAN) and not is_silent(agent, now)
         if agent.id not in duplicates
     ]
-    nodes = {agent_id: place for place, agent_id in selection.reporting(tx, [team_id]).items()}
+    nodes = {agent_id: place for place, agent_id in selection_store.reporting(tx, [team_id]).items()}
     running: dict[tuple[str, str], list[GuestSummary]] = {}
-    for guest in selection.guest_summaries(tx, [team_id]):
+    for guest in selection_store.guest_summaries(tx, [team_id]):
         if guest.status == "running" and guest.unknown_since is None and not guest.template:
             running.setdefault((guest.scope, guest.node), []).append(guest)
     for agent in capable:
@@ -111,9 +109,9 @@ def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
                 yield Target(agent, scope, f"{guest.kind}:{guest.vmid}", f"{guest.kind}-{guest.vmid}")
 
 
-def _place(tx: Tx, target: Target, now: datetime) -> list[Operation]:
+def _place(tx: Tx, target: Target, now: datetime) -> list[StoredOrder]:
     team_id = target.agent.team_id
-    kept = store.find(tx, target.scope, target.key)
+    kept = patch_status_store.find(tx, target.scope, target.key)
     row = kept or Upkeep(scope=target.scope, target=target.key, team_id=team_id)
     person = Person(SCAN_AUTHOR, SCAN_AUTHOR, SCAN_AUTHOR, is_admin=False, roles={team_id: "operator"})
     request = PatchRequest(
@@ -124,9 +122,9 @@ def _place(tx: Tx, target: Target, now: datetime) -> list[Operation]:
         expires_at=stamp(now + EXPIRY),
     )
     try:
-        operation, _ = order.place(tx, person, "patch", request, "", now)
+        operation, _ = order_service.place(tx, person, "patch", request, "", now)
     except NannyError as error:
-        store.put(tx, replace(row, tried_at=micros(now), trouble=error.message))
+        patch_status_store.put(tx, replace(row, tried_at=micros(now), trouble=error.message))
         return []
-    store.put(tx, replace(row, tried_at=micros(now)))
+    patch_status_store.put(tx, replace(row, tried_at=micros(now)))
     return [operation]

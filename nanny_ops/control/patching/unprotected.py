@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import unprotected_store as store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import unprotected_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import ResultMetadata
@@ -12,9 +12,9 @@ from nanny_ops.protocol.patch import ResultMetadata
 WORDS = "Patched without a snapshot or backup"
 
 
-def cause_in(operation: Operation, metadata: ResultMetadata, outcome: Outcome) -> str:
+def cause_in(order: StoredOrder, metadata: ResultMetadata, outcome: Outcome) -> str:
     """Return why a result's patch had no protection; empty if it had one, asked for none, or changed nothing."""
-    spec, shield = operation.request, metadata.report and metadata.report.protection
+    spec, shield = order.request, metadata.report and metadata.report.protection
     if spec["mode"] != "apply" or spec.get("protect", "none") == "none" or (shield and shield.kind != "none"):
         return ""
     if not (metadata.package_list or outcome in {Outcome.OK, Outcome.PARTIAL}):
@@ -22,19 +22,19 @@ def cause_in(operation: Operation, metadata: ResultMetadata, outcome: Outcome) -
     return (shield and shield.why_not) or "Its agent has reported none."
 
 
-def cause_of(operation: Operation) -> str:
+def cause_of(order: StoredOrder) -> str:
     """Return the cause that was stored with an order's result."""
-    cause: str = (operation.result or {}).get("unprotected", "")
+    cause: str = (order.result or {}).get("unprotected", "")
     return cause
 
 
-def of_parent(tx: Tx, parent_id: str) -> list[Operation]:
+def of_parent(tx: Tx, parent_id: str) -> list[StoredOrder]:
     """Return such patches of a batch or rollout, one for each target."""
-    found = store.of_parents(tx, [parent_id])[parent_id]
+    found = unprotected_store.of_parents(tx, [parent_id])[parent_id]
     return list({(order.agent_id, order.target): order for order in found}.values())
 
 
-def sentence(found: Sequence[Operation]) -> str:
+def sentence(found: Sequence[StoredOrder]) -> str:
     """Return a sentence that names the targets of such patches, after a space; empty if there are none."""
     names = join_names(order.request.get("name") or order.target for order in found)
     return f" {WORDS}: {names}." if found else ""

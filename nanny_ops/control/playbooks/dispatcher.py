@@ -14,15 +14,16 @@ from nanny_ops.control.accounts import team_key
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.playbooks import process_tree, supervisor
-from nanny_ops.control.playbooks import runs as service
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.playbooks import process_tree
+from nanny_ops.control.playbooks import runs as playbook_run
+from nanny_ops.control.playbooks import supervisor as playbook_supervisor
 from nanny_ops.control.playbooks.catalogue import Catalogue, Entry, require_ansible
 from nanny_ops.control.playbooks.folder import Folder, Folders, Order, RunResult
 from nanny_ops.control.playbooks.runs import progress_of, spec_of
 from nanny_ops.control.playbooks.secret_file import require_readable
-from nanny_ops.control.playbooks.store import playbook_run_store as store
+from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Conflict, NannyError
@@ -61,7 +62,7 @@ class PlaybookRunner:
     catalogue: Catalogue
     settings: Settings
     bus: Bus
-    launch: Callable[[Folder, str], None] = supervisor.launch
+    launch: Callable[[Folder, str], None] = playbook_supervisor.launch
     clock: Callable[[], datetime] = now
     counts: ProcessMetrics = field(default_factory=ProcessMetrics)
     _watched: dict[str, Watched] = field(default_factory=dict)
@@ -81,7 +82,7 @@ class PlaybookRunner:
 
     async def step(self) -> bool:
         """Poll each open run once; return whether any is still active."""
-        found = await self.database.read(lambda tx: store.open_of(tx, self.folders.home))
+        found = await self.database.read(lambda tx: playbook_run_store.open_of(tx, self.folders.home))
         running = [run for run in found if run.status == Status.RUNNING and await self._follow(run)]
         for run in found:
             if run.status != Status.PENDING or len(running) >= self.settings.playbook_parallel:
@@ -93,12 +94,14 @@ class PlaybookRunner:
     async def sweep(self) -> None:
         """Delete old runs, and end abandoned ones."""
         home = self.folders.home
-        for run in await self.database.write(lambda tx: service.abandon(tx, home, self.clock())):
-            operations.count_end(self.counts, run)
-        for key in await self.database.write(lambda tx: service.delete_old(tx, home, self.settings, self.clock())):
+        for run in await self.database.write(lambda tx: playbook_run.abandon(tx, home, self.clock())):
+            lifecycle.count_end(self.counts, run)
+        for key in await self.database.write(lambda tx: playbook_run.delete_old(tx, home, self.settings, self.clock())):
             await asyncio.to_thread(self.folders.of(key).drop)
         run_ids = await asyncio.to_thread(self.folders.run_ids)
-        for key in await self.database.read(lambda tx: store.unknown(tx, run_ids)):  # their team was removed
+        for key in await self.database.read(
+            lambda tx: playbook_run_store.unknown(tx, run_ids)
+        ):  # their team was removed
             await asyncio.to_thread(self.folders.of(key).drop)
 
     async def _run_forever(self) -> None:
@@ -139,18 +142,18 @@ class PlaybookRunner:
             log.error("playbook runs not polled", exc_info=error)
         return False
 
-    async def _begin(self, run: Operation) -> bool:
+    async def _begin(self, run: StoredOrder) -> bool:
         watched = self._watched.setdefault(run.id, Watched())
         folder, spec = self.folders.of(run.id), spec_of(run)
         try:
             key = await self.database.write(lambda tx: team_key.private(tx, run.team_id, self.settings, self.clock()))
             entry, order = await asyncio.to_thread(self._order, run, bool(key))
             given = await asyncio.to_thread(self.catalogue.resolved, entry, spec.vars)
-            inventory, excluded = await self.database.read(lambda tx: service.inventory(tx, run))
+            inventory, excluded = await self.database.read(lambda tx: playbook_run.inventory(tx, run))
             if excluded != progress_of(run).excluded:
-                await self.database.write(lambda tx: service.exclude(tx, run.id, excluded, self.clock()))
+                await self.database.write(lambda tx: playbook_run.exclude(tx, run.id, excluded, self.clock()))
             scopes = entry.playbook.token
-            token = await self.database.write(lambda tx: service.begin(tx, run.id, self.clock(), scopes))
+            token = await self.database.write(lambda tx: playbook_run.begin(tx, run.id, self.clock(), scopes))
             if token is None:
                 return False
             watched.started, watched.tries = self.clock(), watched.tries + 1
@@ -162,7 +165,7 @@ class PlaybookRunner:
         log.info("playbook run started", id=run.id, playbook=spec.playbook, check=spec.check, excluded=len(excluded))
         return True
 
-    def _order(self, run: Operation, has_own_key: bool) -> tuple[Entry, Order]:
+    def _order(self, run: StoredOrder, has_own_key: bool) -> tuple[Entry, Order]:
         """Return the playbook and the supervisor's order; ``has_own_key`` if the run's folder has the team's key.
 
         Raises NannyError if the ordered playbook is no longer available.
@@ -195,7 +198,7 @@ class PlaybookRunner:
             ca_file=_named(terms.playbook_ca_file),
         )
 
-    async def _follow(self, run: Operation) -> bool:
+    async def _follow(self, run: StoredOrder) -> bool:
         """Read new events; return whether the run is still active."""
         watched = self._watched.setdefault(run.id, Watched(skip=progress_of(run).events))
         folder = self.folders.of(run.id)
@@ -214,31 +217,31 @@ class PlaybookRunner:
         await self._end(run, result)
         return False
 
-    async def _read(self, run: Operation, folder: Folder, watched: Watched) -> None:
+    async def _read(self, run: StoredOrder, folder: Folder, watched: Watched) -> None:
         while True:
             lines, offset = await asyncio.to_thread(folder.read, watched.offset)
             fresh = lines[watched.skip :]
             if fresh or self._is_stale(run):
-                await self.database.write(lambda tx, fresh=fresh: service.ingest(tx, run.id, fresh, self.clock()))  # type: ignore[misc]
+                await self.database.write(lambda tx, fresh=fresh: playbook_run.ingest(tx, run.id, fresh, self.clock()))  # type: ignore[misc]
             watched.offset, watched.skip = offset, max(0, watched.skip - len(lines))
             if not lines:
                 return
 
-    def _is_stale(self, run: Operation) -> bool:
+    def _is_stale(self, run: StoredOrder) -> bool:
         since = self.clock() - from_micros(run.updated_at)
-        return since.total_seconds() >= service.PROGRESS_INTERVAL
+        return since.total_seconds() >= playbook_run.PROGRESS_INTERVAL
 
-    async def _revive(self, run: Operation, watched: Watched) -> bool:
+    async def _revive(self, run: StoredOrder, watched: Watched) -> bool:
         """Restart the supervisor of a run that has not begun; the run begins only once, however often this is done."""
         if watched.started is not None and self.clock() - watched.started < START_TIMEOUT:
             return True
         if watched.tries >= TRIES:
             await self._end(run, RunResult(outcome=RunOutcome.REFUSED, reason="Its process ended before it began."))
             return False
-        await self.database.write(lambda tx: service.requeue(tx, run.id))
+        await self.database.write(lambda tx: playbook_run.requeue(tx, run.id))
         return False
 
-    async def _press(self, run: Operation, folder: Folder) -> None:
+    async def _press(self, run: StoredOrder, folder: Folder) -> None:
         """Ask the supervisor of a cancelled run to exit; kill it if it does not, or if it is over its time limit."""
         requested = progress_of(run).cancel_requested_at
         if requested and not folder.cancelled:
@@ -247,18 +250,18 @@ class PlaybookRunner:
         if self.clock() >= min(over, parse_stamp(requested) if requested else over) + GRACE:
             await asyncio.to_thread(process_tree.kill, lambda: process_tree.marked(run.id))
 
-    async def _end(self, run: Operation, result: RunResult) -> None:
-        ended = await self.database.write(lambda tx: service.end(tx, run.id, result, self.clock()))
+    async def _end(self, run: StoredOrder, result: RunResult) -> None:
+        ended = await self.database.write(lambda tx: playbook_run.end(tx, run.id, result, self.clock()))
         self._watched.pop(run.id, None)
         if ended is not None:
-            operations.count_end(self.counts, ended)
+            lifecycle.count_end(self.counts, ended)
 
 
 def _named(path: Path | None) -> str:
     return "" if path is None else str(Path(path).absolute())
 
 
-def _waits(run: Operation, running: Sequence[Operation]) -> bool:
+def _waits(run: StoredOrder, running: Sequence[StoredOrder]) -> bool:
     """Return whether a run that makes changes must wait for another such run of its team.
 
     The hosts that a playbook's patterns match are unknown before it runs, so the lock covers the whole team.

@@ -12,10 +12,10 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.reach import Reach, places, reach, reachable
-from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import ValidationFailed
 
@@ -91,9 +91,9 @@ class Inventory:
 def build(tx: Tx, team_id: str) -> Inventory:
     """Return the inventory of a team: its agents' hosts, and its guests that run and whose address is known."""
     found = Inventory()
-    own = [item for item in agents.page(tx, [team_id], MAX_ROWS, 0)[0] if item.status != "revoked"]
-    guests, _ = store.guest_page(tx, [team_id], MAX_ROWS, 0, store.GuestFilter(status="running"))
-    named = store.names(tx, [team_id], "cluster")
+    own = [item for item in agent_store.page(tx, [team_id], MAX_ROWS, 0)[0] if item.status != "revoked"]
+    guests, _ = proxmox_store.guest_page(tx, [team_id], MAX_ROWS, 0, proxmox_store.GuestFilter(status="running"))
+    named = proxmox_store.names(tx, [team_id], "cluster")
     known = places(tx, [team_id])
     for agent in own:
         about = _address_variable(known.of_agent(agent.id, [agent.primary_ip, *agent.all_ips]))

@@ -6,7 +6,7 @@ from typing import Any
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import OrderKind, Verb
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
 from nanny_ops.protocol.order import OrderResult
@@ -27,24 +27,24 @@ class PlaybookKind(OrderKind[PlaybookRunRequest, OrderResult, PlaybookRun]):
         """Require the role admin."""
         person.require(team_id, "admin")
 
-    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation:
+    def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Cancel a run; it stays running until its processes have ended."""
-        return playbook_run.stop(tx, operation, now)
+        return playbook_run.stop(tx, order, now)
 
-    def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
+    def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Name the playbook in place of an agent; a new run is logged as ``playbook.run``."""
-        spec = playbook_run.spec_of(operation)
+        spec = playbook_run.spec_of(order)
         detail: dict[str, Any] = {"playbook": spec.playbook}
         if verb == "create":
             detail |= {"digest": spec.digest, "check": spec.check, "unchecked_reason": spec.unchecked_reason}
             return "playbook.run", {**detail, "limit": ",".join(spec.limit)}
-        return f"playbook.{verb}", {**detail, "outcome": operation.outcome} if verb == "end" else detail
+        return f"playbook.{verb}", {**detail, "outcome": order.outcome} if verb == "end" else detail
 
-    def to_response(self, operation: Operation) -> PlaybookRun:
+    def to_response(self, order: StoredOrder) -> PlaybookRun:
         """Return a run with the recap of each host."""
-        spec, progress = playbook_run.spec_of(operation), playbook_run.progress_of(operation)
+        spec, progress = playbook_run.spec_of(order), playbook_run.progress_of(order)
         return PlaybookRun(
-            id=operation.id,
+            id=order.id,
             playbook=spec.playbook,
             origin=spec.origin,
             check=spec.check,
@@ -52,9 +52,9 @@ class PlaybookKind(OrderKind[PlaybookRunRequest, OrderResult, PlaybookRun]):
             limit=spec.limit,
             new_hosts=[NewHost(name=name, address=address) for name, address in spec.new_hosts.items()],
             timeout_seconds=spec.timeout_seconds,
-            status=RunStatus(operation.status),
-            outcome=None if operation.outcome is None else RunOutcome(operation.outcome),
-            reason=operation.reason,
+            status=RunStatus(order.status),
+            outcome=None if order.outcome is None else RunOutcome(order.outcome),
+            reason=order.reason,
             checked_by=spec.checked_by,
             unchecked_reason=spec.unchecked_reason,
             hosts={host: HostStats(**stats) for host, stats in progress.hosts.items()},
@@ -62,10 +62,10 @@ class PlaybookKind(OrderKind[PlaybookRunRequest, OrderResult, PlaybookRun]):
             events=progress.events,
             left_out=progress.left_out,
             excluded=progress.excluded,
-            created_by=operation.created_by,
-            created_at=stamp(from_micros(operation.created_at)),
-            started_at=stamp_micros(operation.started_at),
-            ended_at=stamp_micros(operation.finished_at),
+            created_by=order.created_by,
+            created_at=stamp(from_micros(order.created_at)),
+            started_at=stamp_micros(order.started_at),
+            ended_at=stamp_micros(order.finished_at),
             cancel_requested_at=progress.cancel_requested_at,
         )
 

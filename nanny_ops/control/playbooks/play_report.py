@@ -9,10 +9,10 @@ from datetime import datetime
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.orders import output
-from nanny_ops.control.playbooks.store import play_report_store as store
+from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.control.playbooks.store.play_report_store import Report
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp
@@ -40,7 +40,10 @@ def ingest(tx: Tx, person: Person, request: PlayReportRequest, key: str, now: da
     """
     team_id = _team(person, request.team_id)
     idempotency = request_key.read(person, key, request)
-    if idempotency.name and (earlier := store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None:
+    if (
+        idempotency.name
+        and (earlier := play_report_store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None
+    ):
         idempotency.require_same(earlier.request_digest)
         return earlier, False
     began, ended = (_instant(name, getattr(request, name)) for name in ("started_at", "ended_at"))
@@ -71,14 +74,14 @@ def ingest(tx: Tx, person: Person, request: PlayReportRequest, key: str, now: da
             "tasks": [asdict(_cleaned(task)) for task in request.tasks],
         },
     )
-    store.add(tx, report)
+    play_report_store.add(tx, report)
     _emit(tx, report, now)
     return report, True
 
 
 def visible(tx: Tx, person: Person, key: str) -> Report:
     """Return a report of one of the person's teams, with its body. Raises NotFound."""
-    found = store.get(tx, key, person.teams)
+    found = play_report_store.get(tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no play report '{key[:64]}'.")
     return found
@@ -170,4 +173,4 @@ def _emit(tx: Tx, report: Report, now: datetime) -> None:
     names = ("outcome", "hosts", "changed", "failed", "unreachable")
     counted = {"check": report.checking, **{name: getattr(report, name) for name in names}}
     event = Change("play.ended", f"play-report/{report.id}"[:64], report.id, report.playbook, "", counted)
-    change.emit(tx, Place(report.team_id, "", None, ""), [event], micros(now))
+    fleet_events.emit(tx, Place(report.team_id, "", None, ""), [event], micros(now))

@@ -9,25 +9,22 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.accounts import request_key
-from nanny_ops.control.accounts import tokens as token
+from nanny_ops.control.accounts import request_key, tokens
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import token_store
-from nanny_ops.control.admin.store import retention_store as retention
+from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.reach import summary
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders import output
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.orders import lifecycle, order_service, output
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.playbooks import argument
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.control.playbooks.catalogue import Entry
 from nanny_ops.control.playbooks.folder import RunResult
-from nanny_ops.control.playbooks.store import playbook_run_store as store
+from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp
@@ -90,12 +87,12 @@ class Progress:
     cancel_requested_at: str | None = None
 
 
-def spec_of(run: Operation) -> Spec:
+def spec_of(run: StoredOrder) -> Spec:
     """Return the spec of a run."""
     return Spec(**run.request)
 
 
-def progress_of(run: Operation) -> Progress:
+def progress_of(run: StoredOrder) -> Progress:
     """Return the result so far."""
     return Progress(**(run.result or {}))
 
@@ -126,19 +123,19 @@ def scope(tx: Tx, person: Person, request: PlaybookRunRequest) -> PlaybookScope:
 def place(
     tx: Tx, person: Person, request: PlaybookRunRequest, entry: Entry, digest: str, home: str, terms: Settings,
     now: datetime, key: str = "",
-) -> tuple[Operation, bool]:  # fmt: skip
+) -> tuple[StoredOrder, bool]:  # fmt: skip
     """Order a run; return it, and whether it is new. The same ``key`` returns the same run for a day.
 
     Raises Forbidden, NotFound, ValidationFailed, and Conflict where a check must come first.
     """
     team_id, idempotency = team_of(person, request), request_key.read(person, key, request)
-    if (earlier := order.find_repeated(tx, "playbook", idempotency, now)) is not None:
+    if (earlier := order_service.find_repeated(tx, "playbook", idempotency, now)) is not None:
         return earlier, False
     argument.check(entry.playbook.options, request.vars, entry.playbook.required_one_of)
-    if store.count_pending(tx, home) >= MAX_WAITING:
+    if playbook_run_store.count_pending(tx, home) >= MAX_WAITING:
         raise Conflict(f"{MAX_WAITING} runs are already queued; cancel some, or wait.")
     spec = _draft(tx, team_id, request, entry, digest, now - timedelta(hours=terms.playbook_check_hours))
-    run = Operation(
+    run = StoredOrder(
         id=f"run-{uuid.uuid4()}",
         team_id=team_id,
         agent_id="",
@@ -155,12 +152,12 @@ def place(
         request_key=idempotency.name,
         request_digest=idempotency.digest,
     )
-    operations.create(tx, run)
+    lifecycle.create(tx, run)
     _emit(tx, run, "playbook.ordered", now)
     return run, True
 
 
-def inventory(tx: Tx, run: Operation) -> tuple[dict[str, Any], dict[str, str]]:
+def inventory(tx: Tx, run: StoredOrder) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the inventory of a run, and the hosts it leaves out. Raises ValidationFailed for a host that is gone."""
     spec = spec_of(run)
     found = playbook_inventory.build(tx, run.team_id).add_new_hosts(spec.new_hosts)
@@ -169,34 +166,36 @@ def inventory(tx: Tx, run: Operation) -> tuple[dict[str, Any], dict[str, str]]:
 
 def exclude(tx: Tx, run_id: str, excluded: dict[str, str], now: datetime) -> None:
     """Store which hosts a run leaves out, and log an event about them. Idempotent."""
-    run = store.lock(tx, run_id)
+    run = playbook_run_store.lock(tx, run_id)
     if run is None or excluded == progress_of(run).excluded:
         return
-    operations.change(tx, run, result=_result(run, excluded=excluded))
+    lifecycle.change(tx, run, result=_result(run, excluded=excluded))
     if excluded:
-        events.emit(tx, run, EVENT, {"kind": "excluded", "at": stamp(now), "message": summary(excluded)}, micros(now))
+        event_store.emit(
+            tx, run, EVENT, {"kind": "excluded", "at": stamp(now), "message": summary(excluded)}, micros(now)
+        )
 
 
 def list_events(
     tx: Tx, person: Person, run_id: str, limit: int, offset: int, behind: int, now: datetime
 ) -> tuple[list[dict[str, Any]], int]:
     """Return a page of the events of a run, oldest first, and how many there are. Raises NotFound."""
-    run = order.get(tx, person, run_id, "playbook")
-    found = events.of_order(tx, run.id, behind, offset + limit, type_=EVENT)[offset:]
+    run = order_service.get(tx, person, run_id, "playbook")
+    found = event_store.of_order(tx, run.id, behind, offset + limit, type_=EVENT)[offset:]
     page = [{"seq": event.seq, "run_id": run.id, **event.data} for event in found]
     if any(map(output.has_message, page)) and not output.admit(tx, person, run, "messages", now):
         page = [output.without_message(event) for event in page]
-    return page, events.count_of_order(tx, run.id, behind, EVENT)
+    return page, event_store.count_of_order(tx, run.id, behind, EVENT)
 
 
-def stop(tx: Tx, run: Operation, now: datetime) -> Operation:
+def stop(tx: Tx, run: StoredOrder, now: datetime) -> StoredOrder:
     """End a pending run, or have the runner end a running run. Idempotent. Raises Conflict if it has ended."""
     if run.status == Status.CANCELLED or progress_of(run).cancel_requested_at:
         return run
     if run.status not in OPEN:
         raise Conflict(f"The run is {run.status}.")
-    operations.log_audit(tx, run, "cancel", now)
-    run = operations.change(tx, run, result=_result(run, cancel_requested_at=stamp(now)))
+    lifecycle.log_audit(tx, run, "cancel", now)
+    run = lifecycle.change(tx, run, result=_result(run, cancel_requested_at=stamp(now)))
     if run.status == Status.PENDING:
         return _end(tx, run, RunResult(outcome=RunOutcome.CANCELLED, reason="It was cancelled before it began."), now)
     return run
@@ -204,41 +203,41 @@ def stop(tx: Tx, run: Operation, now: datetime) -> Operation:
 
 def begin(tx: Tx, run_id: str, now: datetime, scopes: Sequence[Scope] = ()) -> str | None:
     """Mark a run as running; return its token, empty without scopes, and None if it is no longer pending."""
-    run = store.lock(tx, run_id)
+    run = playbook_run_store.lock(tx, run_id)
     if run is None or run.status != Status.PENDING:
         return None
-    operations.move(tx, run, Status.RUNNING, now, started_at=micros(now))
+    lifecycle.move(tx, run, Status.RUNNING, now, started_at=micros(now))
     _emit(tx, run, "playbook.started", now)
     return issue_token(tx, run, scopes, now) if scopes else ""
 
 
 def requeue(tx: Tx, run_id: str) -> None:
     """Make a run pending again whose supervisor never started."""
-    if (run := store.lock(tx, run_id)) is not None:
-        operations.requeue(tx, run)
+    if (run := playbook_run_store.lock(tx, run_id)) is not None:
+        lifecycle.requeue(tx, run)
 
 
 def ingest(tx: Tx, run_id: str, found: Sequence[dict[str, Any]], now: datetime) -> None:
     """Log events of a run and count them in its result, so that none is logged again after a restart."""
-    if (run := store.lock(tx, run_id)) is not None:
-        events.emit_all(tx, run, [(EVENT, event) for event in found], micros(now))
+    if (run := playbook_run_store.lock(tx, run_id)) is not None:
+        event_store.emit_all(tx, run, [(EVENT, event) for event in found], micros(now))
         result = _result(run, events=progress_of(run).events + len(found))
-        operations.change(tx, run, result=result, updated_at=micros(now))
+        lifecycle.change(tx, run, result=result, updated_at=micros(now))
 
 
-def end(tx: Tx, run_id: str, result: RunResult, now: datetime) -> Operation | None:
+def end(tx: Tx, run_id: str, result: RunResult, now: datetime) -> StoredOrder | None:
     """End a run and return it; None if it has ended before."""
-    run = store.lock(tx, run_id)
+    run = playbook_run_store.lock(tx, run_id)
     return None if run is None or run.status not in OPEN else _end(tx, run, result, now)
 
 
-def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
+def abandon(tx: Tx, home: str, now: datetime) -> list[StoredOrder]:
     """End and return long overdue runs of other homes that no control plane follows any more."""
     before = micros(now - ABANDONED_AFTER)
     reason = "The control plane that executed it has stopped reporting; look there for its result."
     ended = [
         end(tx, run.id, RunResult(outcome=RunOutcome.UNKNOWN, reason=reason), now)
-        for run in store.unattended(tx, before)
+        for run in playbook_run_store.unattended(tx, before)
         if run.claim != home and (run.started_at or 0) + spec_of(run).timeout_seconds * 1_000_000 < before
     ]
     return [run for run in ended if run is not None]
@@ -247,41 +246,41 @@ def abandon(tx: Tx, home: str, now: datetime) -> list[Operation]:
 def delete_old(tx: Tx, home: str, terms: Settings, now: datetime) -> list[str]:
     """Delete the runs of a home that are too old or too many; return their ids, to delete their folders."""
     before = micros(now - timedelta(days=terms.playbook_keep_days))
-    ids = store.old(tx, home, before, terms.playbook_keep_runs)
-    retention.drop(tx, ids)
+    ids = playbook_run_store.old(tx, home, before, terms.playbook_keep_runs)
+    retention_store.drop(tx, ids)
     return ids
 
 
-def issue_token(tx: Tx, run: Operation, scopes: Sequence[Scope], now: datetime) -> str:
+def issue_token(tx: Tx, run: StoredOrder, scopes: Sequence[Scope], now: datetime) -> str:
     """Create a run's token, which acts for the run's author in its team; return its secret, which is not stored."""
     expires = now + timedelta(seconds=run.request["timeout_seconds"]) + TOKEN_GRACE
     owned = {"name": _token_name(run), "created_by": run.created_by, "team_id": run.team_id}
-    return token.issue(tx, "operator", now, expires, scopes=sorted(set(scopes)), **owned)[1]
+    return tokens.issue(tx, "operator", now, expires, scopes=sorted(set(scopes)), **owned)[1]
 
 
-def revoke_tokens(tx: Tx, run: Operation, now: datetime) -> None:
+def revoke_tokens(tx: Tx, run: StoredOrder, now: datetime) -> None:
     """Revoke the tokens of a run."""
     token_store.revoke_named(tx, run.team_id, _token_name(run), micros(now))
 
 
-def _token_name(run: Operation) -> str:
+def _token_name(run: StoredOrder) -> str:
     return f"playbook {run.id}"
 
 
-def _end(tx: Tx, run: Operation, run_result: RunResult, now: datetime) -> Operation:
+def _end(tx: Tx, run: StoredOrder, run_result: RunResult, now: datetime) -> StoredOrder:
     status = Status.COMPLETED if run_result.outcome.value in GOOD else Status.FAILED
     if run_result.outcome == RunOutcome.CANCELLED:
         status = Status.CANCELLED
     reason = f"{run_result.reason} {summary(progress_of(run).excluded)}".strip()
     detail = {"outcome": run_result.outcome.value, "reason": reason}
-    events.emit(tx, run, EVENT, {"kind": "ended", "at": stamp(now), **detail}, micros(now))
+    event_store.emit(tx, run, EVENT, {"kind": "ended", "at": stamp(now), **detail}, micros(now))
     revoke_tokens(tx, run, now)
     _emit(tx, run, "playbook.ended", now, **detail)
     result = _result(run, hosts=run_result.hosts, exit_code=run_result.exit_code, left_out=run_result.left_out)
-    return operations.move(tx, run, status, now, result=result, **detail)
+    return lifecycle.move(tx, run, status, now, result=result, **detail)
 
 
-def _result(run: Operation, **changes: Any) -> dict[str, Any]:
+def _result(run: StoredOrder, **changes: Any) -> dict[str, Any]:
     return vars(progress_of(run)) | changes
 
 
@@ -292,7 +291,9 @@ def _draft(tx: Tx, team_id: str, request: PlaybookRunRequest, entry: Entry, dige
     checked_by = reason = ""
     if playbook.changes and not request.check:
         if not request.no_check_first:
-            checked_by = _find_check(store.successful(tx, team_id, playbook.name, micros(since)), fingerprint)
+            checked_by = _find_check(
+                playbook_run_store.successful(tx, team_id, playbook.name, micros(since)), fingerprint
+            )
         elif not (reason := request.reason.strip()) or "\0" in reason:
             raise ValidationFailed("reason: required for a run without a check.", field="reason")
     return Spec(
@@ -311,7 +312,7 @@ def _draft(tx: Tx, team_id: str, request: PlaybookRunRequest, entry: Entry, dige
     )
 
 
-def _find_check(runs: Sequence[Operation], fingerprint: str) -> str:
+def _find_check(runs: Sequence[StoredOrder], fingerprint: str) -> str:
     """Return the id of the first check with this fingerprint. Raises Conflict."""
     for run in runs:
         spec = spec_of(run)
@@ -343,8 +344,8 @@ def _fingerprint(name: str, digest: str, request: PlaybookRunRequest) -> str:
     return hashlib.sha256(json.dumps(same, sort_keys=True).encode("utf-8", "surrogatepass")).hexdigest()
 
 
-def _emit(tx: Tx, run: Operation, kind: str, now: datetime, **detail: Any) -> None:
+def _emit(tx: Tx, run: StoredOrder, kind: str, now: datetime, **detail: Any) -> None:
     """Log an event of the fleet."""
     spec = spec_of(run)
     event = Change(kind, f"playbook-run/{run.id}"[:64], run.id, spec.playbook, "", {"check": spec.check, **detail})
-    change.emit(tx, Place(run.team_id, "", None, ""), [event], micros(now))
+    fleet_events.emit(tx, Place(run.team_id, "", None, ""), [event], micros(now))

@@ -6,14 +6,13 @@ from datetime import datetime
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders import parent as parent_order
-from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.orders import order_service, parent
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.state import Run
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction
@@ -45,7 +44,7 @@ def act(
     if ring not in {None, shown.ring}:
         raise Conflict(f"The rollout is at ring {run.ring['name']} now; review it again.", state=shown.state)
     if action == "abort":
-        rollout.abort(run, f"Aborted by {person.email}.")
+        rollout_kind.abort(run, f"Aborted by {person.email}.")
         return rollout_view.get(tx, person, rollout_id)
     audit.note(tx, f"rollout.{action.replace('-', '_')}", rollout_id, now, shown.team_id, ring=run.ring["name"])
     if shown.state == "completed":
@@ -91,10 +90,10 @@ def approve(tx: Tx, person: Person, rollout_id: str, plan_hash: str, now: dateti
 
 def _lock(tx: Tx, person: Person, rollout_id: str, now: datetime) -> Run:
     """Acquire the locks of a step, in the same order."""
-    team_id = orders.get(replace(tx, only_reads=True), person, rollout_id, "rollout").team_id
+    team_id = order_service.get(replace(tx, only_reads=True), person, rollout_id, "rollout").team_id
     person.require(team_id, "operator", "patch")
-    parent_order.lock(tx, team_id)
-    return Run.load(tx, orders.get(tx, person, rollout_id, "rollout"), now)
+    parent.lock(tx, team_id)
+    return Run.load(tx, order_service.get(tx, person, rollout_id, "rollout"), now)
 
 
 def _awaits_approval(run: Run) -> bool:
@@ -103,7 +102,7 @@ def _awaits_approval(run: Run) -> bool:
 
 def _advance(run: Run, person: Person) -> Rollout:
     run.save()
-    parent_order.advance(run.tx, run.order.id, run.order.team_id, run.now)
+    parent.advance(run.tx, run.order.id, run.order.team_id, run.now)
     return rollout_view.get(run.tx, person, run.order.id)
 
 
@@ -115,7 +114,9 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
         run.emit("ring_skipped", reason=f"Ring {ring['name']} was skipped by {person.email}.")
     elif action == "retry":
         rollout_target.apply_late_results(run)
-        for target in store.in_state(run.tx, progress, "failed") + store.in_state(run.tx, progress, "missed"):
+        for target in rollout_store.in_state(run.tx, progress, "failed") + rollout_store.in_state(
+            run.tx, progress, "missed"
+        ):
             outcome = None if target.step == "patch" else "ok"
             rollout_target.update(run, target, state="pending", outcome=outcome, reason="", waiting_since=None)
         ring["accepted_failed"], ring["accepted_missed"], ring["baked"], progress.bake_until = 0, 0, False, None
@@ -129,9 +130,9 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
 
 
 def _retry_completed(run: Run, person: Person) -> Rollout:
-    targets, _ = store.target_page(run.tx, run.order.id, MAX_TARGETS, 0)
+    targets, _ = rollout_store.target_page(run.tx, run.order.id, MAX_TARGETS, 0)
     places = {target.place for target in targets if target.state in {"failed", "missed"}}
     request = replace(run.request, team_id=run.order.team_id, until="", plan_hash="")
-    prepared = rollout.prepare(run.tx, person, request, run.now, lambda place: place in places)
+    prepared = rollout_kind.prepare(run.tx, person, request, run.now, lambda place: place in places)
     prepared.order.request["retry_of"] = run.order.id
-    return _advance(Run.load(run.tx, rollout.create(run.tx, prepared, run.now), run.now), person)
+    return _advance(Run.load(run.tx, rollout_kind.create(run.tx, prepared, run.now), run.now), person)

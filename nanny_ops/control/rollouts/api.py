@@ -13,13 +13,13 @@ from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import KEY_LENGTH
-from nanny_ops.control.patching import options as patch_option
+from nanny_ops.control.patching import options
 from nanny_ops.control.rollouts import action as rollout_action
-from nanny_ops.control.rollouts import kind as service
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view
-from nanny_ops.control.schedules import metrics as rollout_metrics
+from nanny_ops.control.schedules import metrics as schedule_metrics
 from nanny_ops.protocol.rollout import (
     MAX_RINGS,
     PlanApprovalRequest,
@@ -68,7 +68,7 @@ RingIndex = Annotated[int | None, Query(ge=0, le=MAX_RINGS, description="Index o
 async def plan_rollout(body: Ordered, person: AsPerson, control: Control) -> RolloutPlan:
     """Show what a rollout would do; nothing is stored. Needs the role operator."""
     request = _with_settings(body, control)
-    return await agent_query.plan(control, lambda tx: service.preview(tx, person, request, control.clock()))
+    return await agent_query.plan(control, lambda tx: rollout_kind.preview(tx, person, request, control.clock()))
 
 
 @router.post("", status_code=201, responses={200: REPEATED, **REFUSED})
@@ -81,11 +81,13 @@ async def create_rollout(
 ) -> Rollout:
     """Start a rollout, which first waits for its approvals and its window. Needs the role operator."""
     request, key = _with_settings(body, control), request_key.read(person, idempotency_key, body)
-    found = await control.database.read(lambda tx: order.find_repeated(tx, "rollout", key, control.clock()))
+    found = await control.database.read(lambda tx: order_service.find_repeated(tx, "rollout", key, control.clock()))
     response.status_code = 200
     if found is None:
-        prepared = await agent_query.plan(control, lambda tx: service.prepare(tx, person, request, control.clock()))
-        found = await control.database.write(lambda tx: service.create(tx, prepared, control.clock(), key))
+        prepared = await agent_query.plan(
+            control, lambda tx: rollout_kind.prepare(tx, person, request, control.clock())
+        )
+        found = await control.database.write(lambda tx: rollout_kind.create(tx, prepared, control.clock(), key))
         response.status_code = 201 if found.id == prepared.order.id else 200
     response.headers["Location"] = f"/api/rollouts/{found.id}"
     return await get_rollout(found.id, person, control)
@@ -111,7 +113,7 @@ async def list_rollouts(
 @router.get("/metrics", response_class=Response, responses={200: TEXT})
 async def export_rollout_metrics(person: AsPerson, control: Control) -> Response:
     """Export schedules and unfinished rollouts for Prometheus. Needs a token with the scope read."""
-    text = await control.database.read(lambda tx: rollout_metrics.exposition(tx, person))
+    text = await control.database.read(lambda tx: schedule_metrics.exposition(tx, person))
     return Response(text, media_type=CONTENT_TYPE_LATEST)
 
 
@@ -200,4 +202,4 @@ async def act(
 
 def _with_settings(request: RolloutRequest, control: State) -> RolloutRequest:
     keep, hours = control.settings.snapshot_keep, control.settings.snapshot_max_age_hours
-    return replace(request, policy=patch_option.with_defaults(request.policy, keep, hours))
+    return replace(request, policy=options.with_defaults(request.policy, keep, hours))

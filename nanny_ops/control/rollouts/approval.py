@@ -3,14 +3,14 @@
 from datetime import datetime
 
 from nanny_ops.control.accounts import audit
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.accounts.users import operates
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import parent as parent_order
-from nanny_ops.control.orders.store import order_store as orders
+from nanny_ops.control.orders import parent
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.step import ACTIVE
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.protocol.operation import OPEN
 
@@ -20,10 +20,10 @@ def drop_lapsed(tx: Tx, now: datetime) -> None:
 
     Call it with each change of rights. The scheduler calls it too, for an approval that has raced with such a change.
     """
-    for progress in sorted(store.open_of_teams(tx, teams.every(tx)), key=lambda found: found.team_id):
+    for progress in sorted(rollout_store.open_of_teams(tx, team_store.every(tx)), key=lambda found: found.team_id):
         if _lapsed(tx, progress):
-            parent_order.lock(tx, progress.team_id)
-            order = orders.get(tx, progress.operation_id, "rollout", [progress.team_id])
+            parent.lock(tx, progress.team_id)
+            order = order_store.get(tx, progress.operation_id, "rollout", [progress.team_id])
             if order is not None and order.status in OPEN:
                 _drop(Run.load(tx, order, now))
 
@@ -42,5 +42,5 @@ def _drop(run: Run) -> None:
     progress.approvals = kept
     if progress.state in {*ACTIVE, "awaiting_approval"}:  # a paused or halted one asks when it is resumed
         run.request_approval(f"The approval of {emails} has lapsed: it needs an enabled operator of the team.", kept)
-        parent_order.postpone(run.tx, run.order.id, progress.team_id, run.now)
+        parent.postpone(run.tx, run.order.id, progress.team_id, run.now)
     run.save()

@@ -8,14 +8,14 @@ from typing import Literal
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching import estimate, hold
 from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import hold_store as package_exception
+from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
-from nanny_ops.control.rollouts.store import rollout_plan_store as store
+from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -38,16 +38,16 @@ class Planner:
         self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
-        self._exceptions = package_exception.active(tx, team_id, micros(now))
+        self._exceptions = hold_store.active(tx, team_id, micros(now))
         self._wanted: dict[str, bool] = {}
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
         self._seen: dict[str, int] | None = None
-        self._upkeep: dict[tuple[str, str], upkeep.Upkeep] = {}
+        self._upkeep: dict[tuple[str, str], patch_status_store.Upkeep] = {}
 
     def expect(self, machines: Sequence[Candidate], starts: Sequence[datetime]) -> None:
         """Read what is known of the targets that will be planned; call it before :meth:`plan`."""
-        self._upkeep = upkeep.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
+        self._upkeep = patch_status_store.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
         work = Work(self._terms.policy, starts, [] if self._terms.reboot == "never" else ["reboot"])
         self._forecast = Forecast(self._tx, self._team_id, work, machines, self._now)
         changes = self._terms.policy.mode == "apply"
@@ -57,7 +57,7 @@ class Planner:
         """Return the row and the plan of a target."""
         place, policy = machine.place, self._terms.policy
         self._enter(place[0])
-        known = self._upkeep.get(place) or upkeep.Upkeep(*place, self._team_id)
+        known = self._upkeep.get(place) or patch_status_store.Upkeep(*place, self._team_id)
         looked_at = known.looked_at or self._last_listed(place[1])
         packages = self._packages(machine) if looked_at else None
         reboot = self._reboot(machine, packages, required=known.body.get("reboot_required"))
@@ -90,11 +90,13 @@ class Planner:
         if scope != self._scope:
             self._scope, self._seen = scope, None
             only = self._terms.policy.only  # a name also matches with an architecture suffix
-            self._pending = store.pending(self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ())
+            self._pending = rollout_plan_store.pending(
+                self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ()
+            )
 
     def _last_listed(self, target: str) -> int | None:
         if self._seen is None:
-            self._seen = store.last_listed(self._tx, self._team_id, self._scope)
+            self._seen = rollout_plan_store.last_listed(self._tx, self._team_id, self._scope)
         return self._seen.get(target)
 
     def _packages(self, machine: Candidate) -> list[PlannedPackage]:

@@ -11,19 +11,17 @@ import msgspec
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.request_key import RequestKey
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as orders
+from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import OrderKind, Verb
-from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.orders.store import wakeup_store as wakeup
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.orders.store import order_store, wakeup_store
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.rollouts import plan as rollout_plan
-from nanny_ops.control.rollouts import step as rollout_step
+from nanny_ops.control.rollouts import step
 from nanny_ops.control.rollouts.state import Run
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp
 from nanny_ops.protocol.operation import OPEN, Status
@@ -39,22 +37,22 @@ class RolloutKind(OrderKind[RolloutRequest, OrderResult, Order]):
     request = RolloutRequest
     placed_by = "POST /api/rollouts or 'nanny-ops rollout start'"
 
-    def advance(self, tx: Tx, operation: Operation, now: datetime) -> datetime | None:
+    def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Advance by one step."""
-        return rollout_step.advance(Run.load(tx, operation, now))
+        return step.advance(Run.load(tx, order, now))
 
-    def admit(self, tx: Tx, parent: Operation, child: Operation, now: datetime) -> str:
+    def admit(self, tx: Tx, parent: StoredOrder, child: StoredOrder, now: datetime) -> str:
         """Check window, services and quorum again."""
-        return rollout_step.admit(Run.load(tx, parent, now), child)
+        return step.admit(Run.load(tx, parent, now), child)
 
-    def stop(self, tx: Tx, operation: Operation, now: datetime) -> Operation | None:
+    def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
         """Abort a rollout; it stays running until its running orders have ended."""
-        return abort(Run.load(tx, operation, now), "Cancelled.") if operation.status in OPEN else None
+        return abort(Run.load(tx, order, now), "Cancelled.") if order.status in OPEN else None
 
-    def to_audit(self, operation: Operation, verb: Verb) -> tuple[str, dict[str, Any]]:
+    def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Name the rollout in place of an agent."""
-        detail = {"name": operation.request["name"], "mode": operation.request["policy"]["mode"]}
-        return f"rollout.{verb}", detail | ({"outcome": operation.outcome} if verb == "end" else {})
+        detail = {"name": order.request["name"], "mode": order.request["policy"]["mode"]}
+        return f"rollout.{verb}", detail | ({"outcome": order.outcome} if verb == "end" else {})
 
 
 KIND = RolloutKind()
@@ -64,7 +62,7 @@ KIND = RolloutKind()
 class Prepared:
     """A rollout that is planned and not yet stored."""
 
-    order: Operation
+    order: StoredOrder
     progress: Progress
     plan: rollout_plan.Plan
 
@@ -84,7 +82,7 @@ def start(
     leave_out: Collection[Place] = (),
     *,
     occurrence: int | None = None,
-) -> Operation:
+) -> StoredOrder:
     """Plan and store a rollout. Raises as :func:`prepare`, before anything is written."""
     prepared = prepare(tx, person, request, now, (lambda place: place not in leave_out) if leave_out else None)
     prepared.progress.schedule_id = schedule_id
@@ -104,7 +102,7 @@ def prepare(
     team_id = person.team_for("operator", "patch", request.team_id)
     if not request.name.isprintable():
         raise ValidationFailed("name: use printable characters only.", field="name")
-    window_id = window.visible(tx, person.within(team_id), request.window).id if request.window else ""
+    window_id = window_service.visible(tx, person.within(team_id), request.window).id if request.window else ""
     until = _parse_until(request, now)
     rollout_plan.check(tx, team_id, request)
     # The hash must be the same after the request was stored, which turns 2 into 2.0 where a float is declared.
@@ -113,46 +111,46 @@ def prepare(
     if request.plan_hash and not rollout_plan.is_hash(request.plan_hash, plan.digest()):
         raise Conflict("The plan does not have this hash any more; read it again with 'nanny-ops rollout plan'.")
     key, at = f"rollout-{uuid.uuid4()}", micros(now)
-    order = Operation(key, team_id, "", KIND.name, Status.PENDING.value, "fleet", spec, person.id, at, at, NEVER)
+    order = StoredOrder(key, team_id, "", KIND.name, Status.PENDING.value, "fleet", spec, person.id, at, at, NEVER)
     return Prepared(order, Progress(key, team_id, request.name, "", window_id, "waiting", until=until), plan)
 
 
-def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = None) -> Operation:
+def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = None) -> StoredOrder:
     """Store a planned rollout, or return the one that the same key has created. Raises Conflict."""
     order = prepared.order
     if key is not None:
-        if earlier := orders.find_repeated(tx, KIND.name, key, now):
+        if earlier := order_service.find_repeated(tx, KIND.name, key, now):
             return earlier
         order = replace(order, request_key=key.name, request_digest=key.digest)
-    run = Run(tx, operations.create(tx, order), replace(prepared.progress), prepared.plan.request, now)
-    store.add(tx, run.progress)
+    run = Run(tx, lifecycle.create(tx, order), replace(prepared.progress), prepared.plan.request, now)
+    rollout_store.add(tx, run.progress)
     rollout_plan.save(tx, run.progress, prepared.plan)
     run.emit("created")
     if run.request.approvers:
         run.request_approval("The plan needs approval.")
     run.save()
-    wakeup.add(tx, order, micros(now))
+    wakeup_store.add(tx, order, micros(now))
     return run.order
 
 
-def abort(run: Run, reason: str) -> Operation:
+def abort(run: Run, reason: str) -> StoredOrder:
     """Start nothing more, and end the rollout once its running orders have ended. Idempotent."""
     if run.progress.state != "aborting":
         run.enter("aborting", reason, "aborting")
-        operations.log_audit(run.tx, run.order, "cancel", run.now)
-        rollout_step.advance(run)
+        lifecycle.log_audit(run.tx, run.order, "cancel", run.now)
+        step.advance(run)
     return run.order
 
 
 def wake(tx: Tx, schedule_id: str, now: datetime) -> None:
     """Make a schedule's unfinished rollout check its window again."""
-    if progress := store.open_of_schedule(tx, schedule_id):
-        wakeup.add_by_id(tx, progress.operation_id, progress.team_id, micros(now))
+    if progress := rollout_store.open_of_schedule(tx, schedule_id):
+        wakeup_store.add_by_id(tx, progress.operation_id, progress.team_id, micros(now))
 
 
 def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
     """Abort the unfinished rollout of a schedule that is deleted."""
-    progress = store.open_of_schedule(tx, schedule_id)
+    progress = rollout_store.open_of_schedule(tx, schedule_id)
     order = progress and order_store.get(tx, progress.operation_id, KIND.name, [progress.team_id])
     if order and order.status in OPEN:
         abort(Run.load(tx, order, now), "Its schedule was deleted.")
@@ -165,6 +163,6 @@ def _parse_until(request: RolloutRequest, now: datetime) -> int | None:
         raise ValidationFailed("until: give either a window or until.", field="until")
     if not request.until.isprintable():
         raise ValidationFailed("until: write a time such as 2027-01-31T06:00:00Z.", field="until")
-    if not now < (until := parse_stamp(request.until)) <= now + orders.MAX_EXPIRY:
+    if not now < (until := parse_stamp(request.until)) <= now + order_service.MAX_EXPIRY:
         raise ValidationFailed("until: give a time in the next 30 days.", field="until")
     return micros(until)

@@ -4,11 +4,11 @@ import re
 from datetime import timedelta
 
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.orders.store import order_store as orders
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.rollouts import window as rollout_window
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.operation import Outcome
@@ -38,12 +38,12 @@ def find(run: Run, target: Target, machine: Candidate) -> str:
             return _reason(guest.lock)
         if not machine.guest and target.step == "reboot" and (guest.node, guest.lock) == (machine.node, "backup"):
             return f"{BACKUP}: its reboot waits for the backup of {guest.name}."
-    last = orders.find(run.tx, target.orders[target.step]) if target.step in target.orders else None
+    last = order_store.find(run.tx, target.orders[target.step]) if target.step in target.orders else None
     is_recent = last and is_waiting(target) and (last.finished_at or 0) > micros(run.now - RETRY)
     return target.reason if is_recent else ""
 
 
-def met_by(child: Operation) -> str:
+def met_by(child: StoredOrder) -> str:
     """Return the reason of a target whose order changed nothing because of a lock; empty for any other end."""
     found = _MET.search(child.reason) if child.outcome in {Outcome.BLOCKED, Outcome.UNPROTECTED} else None
     return _reason(found["lock"] or "backup") if found else ""
@@ -54,16 +54,16 @@ def is_overdue(run: Run, reason: str, since: int) -> bool:
     patience, began = timedelta(seconds=run.request.wait_seconds), from_micros(since)
     if not reason.startswith(BACKUP):
         return run.now >= began + patience
-    current, _ = rollout_window.current_and_next(run.tx, run.progress, run.now)
+    current, _ = window.current_and_next(run.tx, run.progress, run.now)
     opened = current.start if current and (run.progress.window_id or run.progress.schedule_id) else began
     return run.now >= max(began + MAX_BACKUP, opened + patience)
 
 
 def are_all_that_is_left(run: Run) -> bool:
     """Return whether the ring has only unpatched targets left that wait for a lock."""
-    pending = store.in_state(run.tx, run.progress, "pending")
+    pending = rollout_store.in_state(run.tx, run.progress, "pending")
     waiting = bool(pending) and all(is_waiting(target) and target.step == "patch" for target in pending)
-    return waiting and not store.in_state(run.tx, run.progress, "running")
+    return waiting and not rollout_store.in_state(run.tx, run.progress, "running")
 
 
 def _reason(lock: str) -> str:

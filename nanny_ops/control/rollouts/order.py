@@ -8,8 +8,8 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.capability import APPROVED_PLANS, supports
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import options, preview
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.scripts import scripts
@@ -23,7 +23,7 @@ from nanny_ops.protocol.rollout import RolloutRequest, TargetStep
 
 def draft(
     tx: Tx, request: RolloutRequest, machine: Candidate, step: TargetStep, user_id: str, now: datetime
-) -> Operation:
+) -> StoredOrder:
     """Return the order for a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
     if (agent := machine.agent) is None:
         raise Conflict(f"No agent runs on its node {machine.node}.")
@@ -35,10 +35,10 @@ def draft(
     if step == "reboot":
         reason, timeout = f"Rollout {request.name}".strip(), request.reboot_timeout_seconds
         reboot = RebootRequest(agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout)
-        draft = order.draft(tx, person, "reboot", agent, reboot, now)
+        draft = order_service.draft(tx, person, "reboot", agent, reboot, now)
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
     else:
-        draft = order.draft(
+        draft = order_service.draft(
             tx, person, "patch", agent, PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid), now
         )
     if step == "probe":
@@ -55,7 +55,7 @@ def can_probe(request: RolloutRequest, machine: Candidate) -> bool:
     )
 
 
-def restrict(tx: Tx, child: Operation, packages: list[dict[str, Any]] | None) -> Operation:
+def restrict(tx: Tx, child: StoredOrder, packages: list[dict[str, Any]] | None) -> StoredOrder:
     """Return a patch that upgrades only the packages of an approved plan, as far as its script can choose."""
     if packages is None:
         return child

@@ -6,7 +6,7 @@ from fastapi import Form, Response
 
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.rollouts import api
+from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.protocol.rollout import PlanApprovalRequest, RolloutAction, RolloutState, TargetState
 
 router = make_router()
@@ -23,25 +23,31 @@ NOTICES: dict[RolloutAction, str] = {
 @router.get("/rollouts")
 async def show_rollouts(visit: AsVisit, paging: Paging, state: RolloutState | Literal[""] = "") -> Response:
     """List rollouts."""
-    listed = await api.list_rollouts(visit.person, visit.control, paging, state=state or None)
+    listed = await rollout_api.list_rollouts(visit.person, visit.control, paging, state=state or None)
     return visit.render("rollout_list.html", listed=listed, state=state)
 
 
 @router.get("/rollouts/{rollout_id}")
 async def show_rollout(
-    visit: AsVisit, rollout_id: str, paging: Paging, state: TargetState | Literal[""] = "", ring: api.RingIndex = None
+    visit: AsVisit,
+    rollout_id: str,
+    paging: Paging,
+    state: TargetState | Literal[""] = "",
+    ring: rollout_api.RingIndex = None,
 ) -> Response:
     """Show a rollout as rings, with its targets."""
-    rollout = await api.get_rollout(rollout_id, visit.person, visit.control)
-    listed = await api.list_rollout_targets(rollout_id, visit.person, visit.control, paging, state or None, ring)
+    rollout = await rollout_api.get_rollout(rollout_id, visit.person, visit.control)
+    listed = await rollout_api.list_rollout_targets(
+        rollout_id, visit.person, visit.control, paging, state or None, ring
+    )
     return visit.render("rollout.html", rollout=rollout, listed=listed, state=state, chosen=ring)
 
 
 @router.get("/rollouts/{rollout_id}/plan")
 async def show_plan(visit: AsVisit, rollout_id: str, paging: Paging) -> Response:
     """Show a plan. The page is not live: the hash in its form must be that of what the person has read."""
-    rollout = await api.get_rollout(rollout_id, visit.person, visit.control)
-    plan = await api.get_rollout_plan(rollout_id, visit.person, visit.control)
+    rollout = await rollout_api.get_rollout(rollout_id, visit.person, visit.control)
+    plan = await rollout_api.get_rollout_plan(rollout_id, visit.person, visit.control)
     rows = [(ring.name, target) for ring in plan.rings for target in ring.targets]
     listed = paging.of(rows[paging.offset : paging.offset + paging.limit], len(rows))
     return visit.render(
@@ -52,7 +58,7 @@ async def show_plan(visit: AsVisit, rollout_id: str, paging: Paging) -> Response
 @router.post("/rollouts/{rollout_id}/approve")
 async def approve_plan(visit: AsVisit, rollout_id: str, plan_hash: Annotated[str, Form(max_length=64)]) -> Response:
     """Approve the plan that was shown."""
-    rollout = await api.approve_rollout(
+    rollout = await rollout_api.approve_rollout(
         rollout_id, PlanApprovalRequest(plan_hash=plan_hash), visit.person, visit.control
     )
     return visit.redirect(f"/console/rollouts/{rollout.id}", "Plan approved.")
@@ -63,5 +69,7 @@ async def control_rollout(
     visit: AsVisit, rollout_id: str, action: RolloutAction, ring: Annotated[int | None, Form()] = None
 ) -> Response:
     """Pause, halt, resume, retry, abort, or skip the ring that was shown."""
-    rollout = await api.act(visit.control, visit.person, rollout_id, action, ring if action == "skip-ring" else None)
+    rollout = await rollout_api.act(
+        visit.control, visit.person, rollout_id, action, ring if action == "skip-ring" else None
+    )
     return visit.redirect(f"/console/rollouts/{rollout.id}", NOTICES[action])

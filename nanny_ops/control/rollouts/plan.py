@@ -12,17 +12,17 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store.order_store import NEVER
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import options
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import ring as rollout_ring
-from nanny_ops.control.rollouts import window as rollout_window
+from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.forecast import Entry, Planner, estimate_end
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
 from nanny_ops.control.scripts import scripts
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, stamp
@@ -80,7 +80,7 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
         raise ValidationFailed("policy.expires_at: leave it out; the window limits the orders.", field="policy")
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
         raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
-    patch.check_arguments(terms.policy)
+    patch_kind.check_arguments(terms.policy)
     options.check(tx, terms.policy, "lxc:0", team_id)
     if terms.policy.script_id:
         scripts.named(tx, terms.policy.script_id, [team_id])
@@ -123,12 +123,12 @@ def save(tx: Tx, progress: Progress, plan: Plan) -> None:
     """Store a plan for a rollout."""
     progress.rings, progress.plan_hash = plan.rings, plan.digest()
     entries = [(row, msgspec.to_builtins(planned)) for row, planned in plan.entries]
-    store.put_plan(tx, progress.operation_id, entries, msgspec.to_builtins(plan.skipped))
+    rollout_store.put_plan(tx, progress.operation_id, entries, msgspec.to_builtins(plan.skipped))
 
 
 def load(tx: Tx, progress: Progress, request: RolloutRequest) -> Plan:
     """Return the stored plan of a rollout."""
-    planned, skipped = store.get_plan(tx, progress.operation_id)
+    planned, skipped = rollout_store.get_plan(tx, progress.operation_id)
     entries = [(row, msgspec.convert(plan, PlannedTarget)) for row, plan in planned]
     return Plan(request, progress.rings, entries, [Skipped(**item) for item in skipped])
 
@@ -143,7 +143,7 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
     todo = [(row, machine) for row in rows if (machine := planner.fleet.find(row.place))]
     planner.expect(
         [machine for _, machine in todo],
-        [max(span.start, now) for span in rollout_window.upcoming(tx, progress, now, 1)],
+        [max(span.start, now) for span in window.upcoming(tx, progress, now, 1)],
     )
     for row, machine in sorted(todo, key=lambda pair: pair[0].scope):
         plan.entries[row.position] = (row, planner.plan(machine, row.ring, row.position)[1])
@@ -154,9 +154,7 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
     """Return a plan as the API shows it."""
     serial, start = plan.request.policy.mode == "apply", max(now, from_micros(progress.bake_until or 0))
     continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, from_micros(NEVER))]), start, serial=serial)
-    end = estimate_end(
-        plan.rings, plan.entries, rollout_window.upcoming(tx, progress, now, WINDOWS), start, serial=serial
-    )
+    end = estimate_end(plan.rings, plan.entries, window.upcoming(tx, progress, now, WINDOWS), start, serial=serial)
     rings = [
         PlannedRing(
             name=ring["name"],
@@ -185,7 +183,7 @@ def _starts(tx: Tx, team_id: str, request: RolloutRequest, now: datetime) -> lis
     """Return when a rollout will begin; nothing if its window does not open again."""
     if not request.window:
         return [now]
-    spans = window.current_and_next(tx, window.WINDOWS.get(tx, [team_id], request.window).id, now)
+    spans = window_service.current_and_next(tx, window_service.WINDOWS.get(tx, [team_id], request.window).id, now)
     return [max(span.start, now) for span in spans if span][:1]
 
 

@@ -9,20 +9,20 @@ from typing import Any, Self
 import msgspec
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import unprotected
 from nanny_ops.control.patching.store.availability_store import LockedGuest, locked_guests
 from nanny_ops.control.rollouts import plan as rollout_plan
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutState
 
 
-def request_of(order: Operation) -> RolloutRequest:
+def request_of(order: StoredOrder) -> RolloutRequest:
     """Return the request of a rollout."""
     return msgspec.convert(order.request, RolloutRequest)
 
@@ -37,16 +37,16 @@ class Run:
     """A rollout whose order is locked; call :meth:`save` after changes."""
 
     tx: Tx
-    order: Operation
+    order: StoredOrder
     progress: Progress
     request: RolloutRequest
     now: datetime
     _locked: dict[str, list[LockedGuest]] = field(default_factory=dict, init=False)
 
     @classmethod
-    def load(cls, tx: Tx, order: Operation, now: datetime) -> Self:
+    def load(cls, tx: Tx, order: StoredOrder, now: datetime) -> Self:
         """Read the rollout of an order."""
-        return cls(tx, order, store.get(tx, order.id), request_of(order), now)
+        return cls(tx, order, rollout_store.get(tx, order.id), request_of(order), now)
 
     @property
     def ring(self) -> RingProgress:
@@ -55,11 +55,11 @@ class Run:
 
     def ring_counts(self) -> Counter[str]:
         """Return the number of the current ring's targets by state."""
-        return store.counts(self.tx, self.order.id)[self.progress.ring]
+        return rollout_store.counts(self.tx, self.order.id)[self.progress.ring]
 
     def counts(self) -> Counter[str]:
         """Return the number of all targets by state."""
-        return sum(store.counts(self.tx, self.order.id).values(), Counter())
+        return sum(rollout_store.counts(self.tx, self.order.id).values(), Counter())
 
     def locked_guests(self, scope: str) -> list[LockedGuest]:
         """Return the guests of a cluster or a standalone host that Proxmox VE has locked."""
@@ -67,19 +67,19 @@ class Run:
             self._locked[scope] = locked_guests(self.tx, scope)
         return self._locked[scope]
 
-    def unprotected(self) -> list[Operation]:
+    def unprotected(self) -> list[StoredOrder]:
         """Return its patches that ran without the protection that it asks for."""
         return [] if self.request.policy.protect == "none" else unprotected.of_parent(self.tx, self.order.id)
 
     def save(self) -> None:
         """Write the progress."""
-        store.save(self.tx, self.progress)
+        rollout_store.save(self.tx, self.progress)
 
     def enter(self, state: RolloutState, reason: str, event: str = "") -> None:
         """Set state and reason; the event is emitted if the state is new."""
         is_new, self.progress.state = state != self.progress.state, state
         if reason != self.order.reason:
-            self.order = operations.change(self.tx, self.order, reason=reason, updated_at=micros(self.now))
+            self.order = lifecycle.change(self.tx, self.order, reason=reason, updated_at=micros(self.now))
         if is_new and event:
             self.emit(event)
 
@@ -88,19 +88,19 @@ class Run:
         progress = self.progress
         detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring["name"]}
         more = {**detail, "schedule_id": progress.schedule_id, "counts": dict(self.counts()), **more}
-        change_event = change.Change(
+        change_event = fleet_events.Change(
             f"rollout.{event}", f"rollout/{self.order.id}", self.order.id, progress.name, "", more
         )
-        change.emit(self.tx, change.Place(progress.team_id, "", None, ""), [change_event], micros(self.now))
+        fleet_events.emit(self.tx, fleet_events.Place(progress.team_id, "", None, ""), [change_event], micros(self.now))
 
     def end(self, state: RolloutState, status: Status, outcome: Outcome, reason: str) -> None:
         """End the rollout; targets that are still pending are skipped."""
-        store.skip_pending(self.tx, self.order.id, len(self.progress.rings), reason)
+        rollout_store.skip_pending(self.tx, self.order.id, len(self.progress.rings), reason)
         self.progress.state, self.progress.bake_until, self.progress.approval_expires_at = state, None, None
         bare = self.unprotected()
         reason += unprotected.sentence(bare)
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}
-        self.order = operations.move(self.tx, self.order, status, self.now, **values)
+        self.order = lifecycle.move(self.tx, self.order, status, self.now, **values)
         self.emit("ended", outcome=outcome.value, **({"unprotected": len(bare)} if bare else {}))
 
     def request_approval(self, reason: str, kept: Sequence[dict[str, str]] = ()) -> None:

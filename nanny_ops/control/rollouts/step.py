@@ -6,19 +6,18 @@ A step reads everything from the store and takes the time as an argument, so it 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import host_key
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import unprotected
 from nanny_ops.control.patching.availability import Availability
-from nanny_ops.control.rollouts import lock as rollout_lock
+from nanny_ops.control.rollouts import lock, window
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
-from nanny_ops.control.rollouts import window as rollout_window
 from nanny_ops.control.rollouts.state import Run, summary
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.clock import from_micros, micros
@@ -45,16 +44,16 @@ def advance(run: Run) -> datetime | None:
     return next_at
 
 
-def admit(run: Run, child: Operation) -> str:
+def admit(run: Run, child: StoredOrder) -> str:
     """Return why an order may not begin: the rollout, its window or the fleet may have changed since it was placed."""
     if run.progress.state not in ACTIVE:
         return f"Its rollout is {run.progress.state.replace('_', ' ')}."
-    current, _ = rollout_window.current_and_next(run.tx, run.progress, run.now)
+    current, _ = window.current_and_next(run.tx, run.progress, run.now)
     if current is None or run.now + timedelta(seconds=child.request["estimate_seconds"]) > current.end:
         return "It is not expected to end inside the window."
-    if store.has_unseen_failure(run.tx, run.progress):
+    if rollout_store.has_unseen_failure(run.tx, run.progress):
         return "Its rollout has not evaluated a failure yet."
-    if child.request.get("mode") == "dry-run" or (agent := agents.find(run.tx, child.agent_id)) is None:
+    if child.request.get("mode") == "dry-run" or (agent := agent_store.find(run.tx, child.agent_id)) is None:
         return ""
     fleet = Availability(run.tx, child.team_id, run.request.service_tags, run.now, placed=False)
     machine = fleet.find((agent.cluster_pk or agent.id, child.target if child.vmid else host_key(agent.id)))
@@ -69,13 +68,15 @@ def _advance_ring(run: Run) -> datetime | None:
     progress, ring = run.progress, run.ring
     if ring["skipped"]:
         _withdraw(run)
-        store.skip_pending(run.tx, run.order.id, progress.ring, "Its ring was skipped.")
+        rollout_store.skip_pending(run.tx, run.order.id, progress.ring, "Its ring was skipped.")
     fleet = Availability(run.tx, progress.team_id, run.request.service_tags, run.now)
-    pending = store.in_state(run.tx, progress, "pending")
+    pending = rollout_store.in_state(run.tx, progress, "pending")
     ready = [target for target in pending if target.step != "probe" or rollout_target.verify(run, fleet, target)]
     counts = run.ring_counts()
     if reason := rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1]):
-        failed_targets = store.in_state(run.tx, progress, "failed") or store.in_state(run.tx, progress, "missed")
+        failed_targets = rollout_store.in_state(run.tx, progress, "failed") or rollout_store.in_state(
+            run.tx, progress, "missed"
+        )
         example = "".join(f" {target.name}: {target.reason[:300] or target.outcome}" for target in failed_targets[-1:])
         run.enter("halted", reason + example + unprotected.sentence(run.unprotected()), "halted")
         return None
@@ -90,9 +91,9 @@ def _advance_ring(run: Run) -> datetime | None:
 def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
     """Move the locked targets of a ring that has otherwise passed to the last ring; return whether there were any."""
     progress = run.progress
-    if run.ring is progress.rings[-1] or progress.state not in ACTIVE or not any(map(rollout_lock.is_waiting, ready)):
+    if run.ring is progress.rings[-1] or progress.state not in ACTIVE or not any(map(lock.is_waiting, ready)):
         return False
-    if not (run.ring_counts()["succeeded"] and rollout_lock.are_all_that_is_left(run)):
+    if not (run.ring_counts()["succeeded"] and lock.are_all_that_is_left(run)):
         return False
     for target in ready:
         rollout_target.update(run, target, ring=len(progress.rings) - 1)
@@ -103,7 +104,7 @@ def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
 
 def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) -> datetime:
     """Start targets while the ring has room and the window has time."""
-    current, following = rollout_window.current_and_next(run.tx, run.progress, run.now)
+    current, following = window.current_and_next(run.tx, run.progress, run.now)
     if current is None:
         return _wait_for_window(run, following, busy=_withdraw(run) or not ready)
     if run.progress.window_end != micros(current.end) and run.request.approvers and run.refresh_plan():
@@ -111,7 +112,7 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
     run.progress.window_end = micros(current.end)
     blocked = ""
     # Patched targets go first, so that no reboot waits for the rest of the ring; those that were locked go last.
-    for target in sorted(ready, key=lambda target: (target.step == "patch", rollout_lock.is_waiting(target))):
+    for target in sorted(ready, key=lambda target: (target.step == "patch", lock.is_waiting(target))):
         if running >= run.ring["concurrency"]:
             break
         if (latest := current.end - rollout_target.needs(target)) <= run.now:
@@ -134,7 +135,7 @@ def _begin(run: Run) -> None:
     """Emit the events for the start or continuation of the rollout, and the start of its ring."""
     if run.order.status == Status.PENDING:
         run.progress.state = "running"
-        run.order = operations.move(run.tx, run.order, Status.RUNNING, run.now, started_at=micros(run.now), reason="")
+        run.order = lifecycle.move(run.tx, run.order, Status.RUNNING, run.now, started_at=micros(run.now), reason="")
         run.emit("started")
     elif run.progress.state == "waiting":
         run.enter("running", "The window is open.", "continued")
@@ -157,7 +158,7 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
     if following is not None:
         run.enter("waiting", f"Waiting for the next window, at {following.start:%Y-%m-%d %H:%M} UTC.", "waiting")
         return min(max(following.start, run.now + timedelta(milliseconds=1)), run.now + longest)
-    if rollout_window.is_paused(run.tx, run.progress, run.now):
+    if window.is_paused(run.tx, run.progress, run.now):
         run.enter("waiting", "Its schedule is paused.", "waiting")
     elif run.progress.until is None:
         reported = run.order.reason == NO_WINDOW
@@ -197,7 +198,7 @@ def _bake(run: Run) -> datetime:
         run.enter("baking", f"Ring {run.ring['name']} bakes until {until:%Y-%m-%d %H:%M:%S} UTC.", "baking")
         return until
     progress.bake_until, run.ring["baked"] = None, True
-    for target in store.in_state(run.tx, progress, "succeeded"):
+    for target in rollout_store.in_state(run.tx, progress, "succeeded"):
         rollout_target.update(run, target, state="pending", step="probe", waiting_since=None)
     return run.now
 
@@ -205,7 +206,7 @@ def _bake(run: Run) -> datetime:
 def _hold(run: Run) -> datetime | None:
     """Advance a rollout that starts no new orders; running orders finish."""
     progress = run.progress
-    store.change_pending(run.tx, run.order.id, progress.ring, reason="", waiting_since=None)
+    rollout_store.change_pending(run.tx, run.order.id, progress.ring, reason="", waiting_since=None)
     if _withdraw(run):
         end = from_micros(progress.window_end or 0)
         return min(end, run.now + RECHECK_WINDOW) if end > run.now else run.now + RECHECK_WINDOW
@@ -220,16 +221,16 @@ def _hold(run: Run) -> datetime | None:
 
 def _withdraw(run: Run) -> bool:
     """Withdraw the orders that have not started; return whether any is running."""
-    running = store.in_state(run.tx, run.progress, "running")
+    running = rollout_store.in_state(run.tx, run.progress, "running")
     for target in running:
         rollout_target.withdraw(run, target, target.orders[target.step])
     return any(target.state == "running" for target in running)
 
 
-def _report_overrun(run: Run, still_open: Sequence[tuple[Target, Operation]]) -> None:
+def _report_overrun(run: Run, still_open: Sequence[tuple[Target, StoredOrder]]) -> None:
     """Report, once per window, the orders that still run at its end."""
     if run.progress.window_end is not None and run.progress.window_end <= micros(run.now):
         run.progress.window_end = None
         names = [target.name for target, child in still_open if child.status == Status.RUNNING]
-        if names and rollout_window.current_and_next(run.tx, run.progress, run.now)[0] is None:
+        if names and window.current_and_next(run.tx, run.progress, run.now)[0] is None:
             run.emit("overrun", targets=names, reason=f"Still running at the end of the window: {', '.join(names)}.")

@@ -6,17 +6,16 @@ from typing import Any
 
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as orders
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import lifecycle, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate, kernel
 from nanny_ops.control.patching.availability import Availability, Obstacle
-from nanny_ops.control.patching.store import patch_store as patches
-from nanny_ops.control.rollouts import lock as rollout_lock
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts import lock
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.state import Run
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
@@ -33,7 +32,7 @@ def update(run: Run, target: Target, **values: Any) -> None:
     """Change a target, and write it if anything differs."""
     if any(getattr(target, name) != value for name, value in values.items()):
         vars(target).update(values)
-        store.save_target(run.tx, target)
+        rollout_store.save_target(run.tx, target)
 
 
 def needs(target: Target) -> timedelta:
@@ -46,11 +45,11 @@ def needs(target: Target) -> timedelta:
     return timedelta(seconds=seconds[target.step])
 
 
-def collect(run: Run) -> list[tuple[Target, Operation]]:
+def collect(run: Run) -> list[tuple[Target, StoredOrder]]:
     """Collect the results of ended orders; return the targets whose orders are open."""
     apply_late_results(run)
-    running = store.in_state(run.tx, run.progress, "running")
-    children = orders.get_many(run.tx, [target.orders[target.step] for target in running])
+    running = rollout_store.in_state(run.tx, run.progress, "running")
+    children = order_store.get_many(run.tx, [target.orders[target.step] for target in running])
     still_open = []
     for target in running:
         child = children.get(target.orders[target.step])
@@ -65,18 +64,18 @@ def collect(run: Run) -> list[tuple[Target, Operation]]:
 
 def apply_late_results(run: Run) -> None:
     """Correct the ring's targets that failed for lack of a result which has arrived since."""
-    for target in store.in_state(run.tx, run.progress, "failed"):
+    for target in rollout_store.in_state(run.tx, run.progress, "failed"):
         if target.outcome in {Outcome.EXPIRED, Outcome.UNKNOWN}:
-            child = orders.find(run.tx, target.orders[target.step])
+            child = order_store.find(run.tx, target.orders[target.step])
             if child is not None and child.team_id == target.team_id and child.result is not None:
                 update(run, target, **_after(run, target, child))
 
 
 def withdraw(run: Run, target: Target, order_id: str) -> None:
     """Withdraw a target's order unless it has started."""
-    child = orders.get(run.tx, order_id, None, [target.team_id])  # locked: its agent may be asking to begin
+    child = order_store.get(run.tx, order_id, None, [target.team_id])  # locked: its agent may be asking to begin
     if child is not None and child.status in {Status.PENDING, Status.DELIVERED}:
-        operations.cancel(run.tx, child, WITHDRAWN, run.now)
+        lifecycle.cancel(run.tx, child, WITHDRAWN, run.now)
         update(run, target, state="pending", reason="", waiting_since=None)
 
 
@@ -113,7 +112,7 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
         update(run, target, state="skipped", reason=GONE)
     elif fleet.down_reason(machine) == "stopped" and target.step == "patch" and not run.request.policy.start_stopped:
         update(run, target, state="skipped", reason="It is stopped.")
-    elif locked := rollout_lock.find(run, target, machine):
+    elif locked := lock.find(run, target, machine):
         update(run, target, **_await_lock(run, target, locked))
     elif obstacle := _obstacle(run, fleet, target, machine):
         _wait(run, target, obstacle)
@@ -145,14 +144,14 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
 
 def _await_lock(run: Run, target: Target, reason: str) -> dict[str, Any]:
     since = target.waiting_since or micros(run.now)
-    if not rollout_lock.is_overdue(run, reason, since):
+    if not lock.is_overdue(run, reason, since):
         return {"state": "pending", "reason": reason, "waiting_since": since}
     advice = "If no task runs, remove the lock with 'pct unlock' or 'qm unlock'."
     return not_started(target, Outcome.BLOCKED, f"{reason.partition(':')[0]} for too long. {advice}")
 
 
 def _wait(run: Run, target: Target, obstacle: Obstacle) -> None:
-    since = (None if rollout_lock.is_waiting(target) else target.waiting_since) or micros(run.now)
+    since = (None if lock.is_waiting(target) else target.waiting_since) or micros(run.now)
     if obstacle.kind == "busy":
         update(run, target, reason=obstacle.reason, waiting_since=None)
     elif obstacle.kind == "permanent" or since <= micros(run.now - timedelta(seconds=run.request.wait_seconds)):
@@ -166,21 +165,21 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     child = rollout_order.draft(run.tx, request, machine, target.step, run.order.created_by, run.now)
     bound = (request.approvers or request.plan_hash) and request.policy.mode == "apply" and not request.policy.script_id
     if bound and target.step == "patch":
-        child = rollout_order.restrict(run.tx, child, store.plan_of(run.tx, target)["packages"])
+        child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
     expires_at = micros(min(latest, run.now + timedelta(seconds=request.wait_seconds)))
     spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
     child = replace(child, batch_id=run.order.id, expires_at=expires_at, request=spec)
     if target.step == "probe":
-        operations.create(run.tx, child)
+        lifecycle.create(run.tx, child)
     else:
-        child = order.place_step(run.tx, child, "/".join(target.place), run.now)
+        child = order_service.place_step(run.tx, child, "/".join(target.place), run.now)
     placed = target.orders | {target.step: child.id}
-    since = target.waiting_since if rollout_lock.is_waiting(target) else None  # the order may meet the lock again
+    since = target.waiting_since if lock.is_waiting(target) else None  # the order may meet the lock again
     update(run, target, state="running", node=machine.node, reason="", orders=placed, waiting_since=since)
 
 
-def _after(run: Run, target: Target, child: Operation) -> dict[str, Any]:
+def _after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
     """Return the new state of a target whose order has ended."""
     if child.started_at is None and child.status == Status.CANCELLED:
         return {"state": "skipped", "outcome": child.outcome, "reason": child.reason}
@@ -193,17 +192,17 @@ def _after(run: Run, target: Target, child: Operation) -> dict[str, Any]:
         return _after_probe(run, target, child)
     ended = {"outcome": child.outcome, "reason": child.reason}
     if child.outcome not in GOOD and not (target.step == "patch" and child.outcome in run.ring["accept"]):
-        locked = rollout_lock.met_by(child)
+        locked = lock.met_by(child)
         return _await_lock(run, target, locked) if locked else ended | {"state": "failed"}
     if target.step == "reboot":
         return {"state": "pending", "step": "probe", "reason": ""}
     return ended | _after_patch(run, child)
 
 
-def _after_patch(run: Run, child: Operation) -> dict[str, Any]:
+def _after_patch(run: Run, child: StoredOrder) -> dict[str, Any]:
     if run.request.reboot == "never" or child.outcome not in {*GOOD, Outcome.PARTIAL}:
         return {"state": "succeeded"}
-    report = patches.report_of(run.tx, child.id) or {}
+    report = patch_store.report_of(run.tx, child.id) or {}
     required = run.request.reboot == "always" or report.get("reboot_required")
     if required and run.request.reboot != "always" and (futile := kernel.futile_reason(run.tx, child, report)):
         return {"state": "missed", "outcome": Outcome.PARTIAL.value, "reason": futile}
@@ -214,10 +213,10 @@ def _after_patch(run: Run, child: Operation) -> dict[str, Any]:
     return {"state": "succeeded"}
 
 
-def _after_probe(run: Run, target: Target, child: Operation) -> dict[str, Any]:
+def _after_probe(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
     """Evaluate the probes of a dry run; those that failed before the patch are ignored."""
-    results = (patches.report_of(run.tx, child.id) or {}).get("probes", [])
-    earlier = (patches.report_of(run.tx, target.orders["patch"]) or {}).get("probes", [])
+    results = (patch_store.report_of(run.tx, child.id) or {}).get("probes", [])
+    earlier = (patch_store.report_of(run.tx, target.orders["patch"]) or {}).get("probes", [])
     excused = {probe["name"] for probe in earlier if probe["stage"] == "before" and not probe["healthy"]}
     failing = [probe for probe in results if not probe["healthy"] and probe["name"] not in excused]
     if results and not failing:
@@ -233,9 +232,9 @@ def _after_probe(run: Run, target: Target, child: Operation) -> dict[str, Any]:
 def _kernel(run: Run, target: Target, machine: Candidate) -> tuple[str, str]:
     if machine.guest is not None or machine.agent is None or "reboot" not in target.orders:
         return "ok", ""
-    return kernel.verify(machine.agent, orders.find(run.tx, target.orders["reboot"]))
+    return kernel.verify(machine.agent, order_store.find(run.tx, target.orders["reboot"]))
 
 
 def _rebooted_at(run: Run, target: Target) -> int:
-    reboot = orders.find(run.tx, target.orders["reboot"]) if "reboot" in target.orders else None
+    reboot = order_store.find(run.tx, target.orders["reboot"]) if "reboot" in target.orders else None
     return (reboot.finished_at or 0) if reboot else 0

@@ -6,13 +6,13 @@ from datetime import datetime
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import unprotected
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.state import Run, request_of
-from nanny_ops.control.rollouts.store import rollout_store as store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
 from nanny_ops.protocol.rollout import (
@@ -41,14 +41,14 @@ ACTIONS: dict[str, tuple[RolloutAction, ...]] = {
 
 def get(tx: Tx, person: Person, rollout_id: str) -> Rollout:
     """Return a rollout of one of the person's teams. Raises NotFound."""
-    order = orders.get(tx, person, rollout_id, "rollout")
-    return to_response(tx, order, store.get(tx, order.id))
+    order = order_service.get(tx, person, rollout_id, "rollout")
+    return to_response(tx, order, rollout_store.get(tx, order.id))
 
 
 def page(tx: Tx, person: Person, limit: int, offset: int, **filters: str) -> tuple[list[Rollout], int]:
     """Return a page, newest first, and the total; filters are id, name, state and schedule_id."""
-    found, total = store.page(tx, person.teams, limit, offset, **filters)
-    known = operations.get_many(tx, [progress.operation_id for progress in found])
+    found, total = rollout_store.page(tx, person.teams, limit, offset, **filters)
+    known = order_store.get_many(tx, [progress.operation_id for progress in found])
     return [to_response(tx, known[item.operation_id], item) for item in found if item.operation_id in known], total
 
 
@@ -57,7 +57,7 @@ def plan(tx: Tx, person: Person, rollout_id: str, now: datetime) -> RolloutPlan:
 
     One that awaits approval is recomputed, as on approval, but not stored: reading drops no approval.
     """
-    run = Run.load(tx, orders.get(tx, person, rollout_id, "rollout"), now)
+    run = Run.load(tx, order_service.get(tx, person, rollout_id, "rollout"), now)
     if run.progress.state == "awaiting_approval":
         return rollout_plan.to_response(tx, replace(run.progress, plan_hash=""), run.current_plan(), now)
     return rollout_plan.to_response(tx, run.progress, rollout_plan.load(tx, run.progress, run.request), now)
@@ -67,8 +67,8 @@ def targets(
     tx: Tx, person: Person, rollout_id: str, limit: int, offset: int, state: str = "", ring: int | None = None
 ) -> tuple[list[RolloutTarget], int]:
     """Return a page of a rollout's targets in order, and the total. Raises NotFound."""
-    order = orders.get(tx, person, rollout_id, "rollout")
-    found, total = store.target_page(tx, order.id, limit, offset, state, ring)
+    order = order_service.get(tx, person, rollout_id, "rollout")
+    found, total = rollout_store.target_page(tx, order.id, limit, offset, state, ring)
     causes = {child.id: unprotected.cause_of(child) for child in _unprotected(tx, order)}
     same = ("ring", "name", "node", "state", "step", "outcome", "reason", "orders")
     return [
@@ -81,9 +81,9 @@ def targets(
     ], total
 
 
-def to_response(tx: Tx, order: Operation, progress: Progress) -> Rollout:
+def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
     """Return a rollout with the progress of its rings."""
-    counts = store.counts(tx, order.id)
+    counts = rollout_store.counts(tx, order.id)
     total = sum(counts.values(), Counter[str]())
     ended = progress.state in FINAL_STATES
     can_retry = {"failed", "missed"} & set(total if ended else counts[progress.ring]) and not (
@@ -126,7 +126,7 @@ def to_response(tx: Tx, order: Operation, progress: Progress) -> Rollout:
     )
 
 
-def _unprotected(tx: Tx, order: Operation) -> list[Operation]:
+def _unprotected(tx: Tx, order: StoredOrder) -> list[StoredOrder]:
     return [] if order.request["policy"].get("protect", "none") == "none" else unprotected.of_parent(tx, order.id)
 
 

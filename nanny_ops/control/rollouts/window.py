@@ -7,8 +7,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.schedules import span as schedule_span
-from nanny_ops.control.schedules.store import schedule_store as schedules
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.clock import from_micros
 
@@ -18,14 +18,14 @@ def current_and_next(tx: Tx, progress: Progress, now: datetime) -> tuple[Span | 
     if progress.schedule_id:
         return schedule_span.current_and_next(tx, progress.schedule_id, now)
     if progress.window_id:
-        return window.current_and_next(tx, progress.window_id, now)
+        return window_service.current_and_next(tx, progress.window_id, now)
     end = from_micros(progress.until or NEVER)
     return Span(now, end) if now < end else None, None
 
 
 def is_paused(tx: Tx, progress: Progress, now: datetime) -> bool:
     """Return whether a rollout belongs to a schedule that is paused."""
-    schedule = schedules.get(tx, progress.schedule_id) if progress.schedule_id else None
+    schedule = schedule_store.get(tx, progress.schedule_id) if progress.schedule_id else None
     return schedule is not None and schedule_span.is_paused(schedule, now)
 
 

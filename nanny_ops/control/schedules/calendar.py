@@ -11,8 +11,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.run import SCHEDULES
-from nanny_ops.control.schedules.store import schedule_run_store as runs
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import local_time, occurrence
 from nanny_ops.errors import ValidationFailed
@@ -69,7 +68,11 @@ def feed(tx: Tx, person: Person, key: str, now: datetime) -> bytes:
 
 
 def _choose(tx: Tx, person: Person, key: str) -> list[Schedule]:
-    return [SCHEDULES.get(tx, person.teams, key)] if key else store.page(tx, person.teams, MAX_SCHEDULES + 1, 0)[0]
+    return (
+        [SCHEDULES.get(tx, person.teams, key)]
+        if key
+        else schedule_store.page(tx, person.teams, MAX_SCHEDULES + 1, 0)[0]
+    )
 
 
 def _collect(
@@ -109,6 +112,8 @@ def _entries(
             yield entry(span.start, span.end, "paused" if paused else "skipped", reason)
         else:
             yield entry(span.start, span.end, "planned", span.note)
-    for run in runs.between(tx, schedule.id, micros(since), min(micros(until) - 1, micros(now)), MAX_PER_SCHEDULE + 1):
+    for run in schedule_run_store.between(
+        tx, schedule.id, micros(since), min(micros(until) - 1, micros(now)), MAX_PER_SCHEDULE + 1
+    ):
         if run.start_at >= micros(since):
             yield entry(from_micros(run.start_at), from_micros(run.end_at), run.state, run.reason)

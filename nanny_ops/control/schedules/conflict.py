@@ -9,7 +9,7 @@ from typing import Any
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
 from nanny_ops.control.windows.occurrence import Occurrences
@@ -52,19 +52,19 @@ def check_schedule(tx: Tx, schedule: Schedule, now: datetime) -> None:
             "and tags with 'nanny-ops guest list'.",
             field="select",
         )
-    others = [other for other in store.filter_by(tx, team_id=schedule.team_id) if other.id != schedule.id]
+    others = [other for other in schedule_store.filter_by(tx, team_id=schedule.team_id) if other.id != schedule.id]
     _check(tx, Targets(targets), occurrence.load(tx, schedule.window_id), others, now)
 
 
 def check_window(tx: Tx, window: Window, changed: Occurrences, now: datetime) -> None:
     """Raise Conflict if a changed window would make one of its schedules collide with another."""
-    users = store.filter_by(tx, window_id=window.id)
+    users = schedule_store.filter_by(tx, window_id=window.id)
     # A new blackout is always accepted: it may be urgent, and it cannot cause an overlap.
     if not users or _only_adds_blackouts(occurrence.load(tx, window.id), changed):
         return
     fleet = Targets(selection.all_candidates(tx, window.team_id))
     targets = {candidate.place: candidate for user in users for candidate in fleet.of(user.request)}
-    others = [other for other in store.filter_by(tx, team_id=window.team_id) if other.window_id != window.id]
+    others = [other for other in schedule_store.filter_by(tx, team_id=window.team_id) if other.window_id != window.id]
     _check(tx, Targets([*targets.values()]), changed, others, now)
 
 

@@ -8,11 +8,11 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.maintenance import store as maintenances
-from nanny_ops.control.rollouts.store import rollout_store as rollouts
-from nanny_ops.control.schedules.store import schedule_store as schedules
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.rollout import FINAL_STATES, RolloutState, TargetState
 
 
@@ -26,7 +26,7 @@ class _Snapshot(Collector):
 
 def exposition(tx: Tx, person: Person) -> bytes:
     """Return the metrics of a person's teams in the text format."""
-    names = {key: name for key, name in teams.names(tx).items() if key in person.teams}
+    names = {key: name for key, name in team_store.names(tx).items() if key in person.teams}
     return generate_latest(
         _Snapshot([*_of_schedules(tx, names), *_of_rollouts(tx, names), _of_maintenances(tx, names)])
     )
@@ -38,7 +38,7 @@ def _of_schedules(tx: Tx, names: dict[str, str]) -> list[Metric]:
     last = GaugeMetricFamily("nanny_schedule_last_timestamp_seconds", "Start of the last run.", labels=labels)
     missed = CounterMetricFamily("nanny_schedule_missed", "Windows that a schedule has missed.", labels=labels)
     paused = GaugeMetricFamily("nanny_schedule_paused", "Whether a schedule is paused.", labels=labels)
-    for row in schedules.figures(tx, list(names)):
+    for row in schedule_store.figures(tx, list(names)):
         values = (names[row.team_id], row.name)
         missed.add_metric(values, row.missed)
         paused.add_metric(values, row.paused)
@@ -49,7 +49,7 @@ def _of_schedules(tx: Tx, names: dict[str, str]) -> list[Metric]:
 
 
 def _of_rollouts(tx: Tx, names: dict[str, str]) -> list[Metric]:
-    labels, found = ("team", "rollout", "name"), rollouts.open_of_teams(tx, list(names))
+    labels, found = ("team", "rollout", "name"), rollout_store.open_of_teams(tx, list(names))
     states = GaugeMetricFamily("nanny_rollouts", "Unfinished rollouts by state.", labels=("team", "state"))
     halted = GaugeMetricFamily("nanny_rollout_halted", "Whether an unfinished rollout is halted.", labels=labels)
     targets = GaugeMetricFamily(
@@ -62,7 +62,7 @@ def _of_rollouts(tx: Tx, names: dict[str, str]) -> list[Metric]:
     for progress in found:
         values = (names[progress.team_id], progress.operation_id, progress.name)
         halted.add_metric(values, progress.state == "halted")
-        counts = sum(rollouts.counts(tx, progress.operation_id).values(), Counter[str]())
+        counts = sum(rollout_store.counts(tx, progress.operation_id).values(), Counter[str]())
         for state in get_args(TargetState):
             targets.add_metric((*values, state), counts[state])
     return [states, halted, targets]
@@ -74,6 +74,6 @@ def _of_maintenances(tx: Tx, names: dict[str, str]) -> Metric:
         "nanny_maintenance_halted", "Whether an unfinished maintenance is halted.", labels=labels
     )
     for team_id, name in names.items():
-        for found in maintenances.open_of_team(tx, team_id):
-            halted.add_metric((name, found.id), maintenances.progress_of(found).state == "halted")
+        for found in maintenance_store.open_of_team(tx, team_id):
+            halted.add_metric((name, found.id), maintenance_store.progress_of(found).state == "halted")
     return halted

@@ -11,16 +11,16 @@ from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate
 from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.rollouts import order as rollout_order
-from nanny_ops.control.rollouts.store import rollout_store as rollouts
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import terms as schedule_terms
-from nanny_ops.control.schedules.store import offline_schedule_store as store
+from nanny_ops.control.schedules.store import offline_schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.errors import NannyError
@@ -32,7 +32,7 @@ class Draft(NamedTuple):
     """An order for a target, and the microseconds that it is expected to take."""
 
     place: str
-    order: Operation
+    order: StoredOrder
     needs: int
 
 
@@ -53,8 +53,8 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
     ]
     if not targets:
         return
-    request, progress = schedule_terms.to_rollout(schedule), rollouts.open_of_schedule(tx, schedule.id)
-    rows = rollouts.target_page(tx, progress.operation_id, MAX_TARGETS, 0)[0] if progress else []
+    request, progress = schedule_terms.to_rollout(schedule), rollout_store.open_of_schedule(tx, schedule.id)
+    rows = rollout_store.target_page(tx, progress.operation_id, MAX_TARGETS, 0)[0] if progress else []
     taken = {row.place for row in rows if row.state in {"pending", "running"}}
     taken |= own_machine.places(tx, schedule.team_id, targets)
     fleet = Availability(tx, schedule.team_id, request.service_tags, now)
@@ -76,21 +76,21 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
 
 def place(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> set[estimate.Place]:
     """Place the orders that agents hold for a run; return their targets, with those that agents have reported."""
-    held = store.filter_by(tx, schedule_id=schedule.id, occurrence=run.occurrence)
+    held = offline_schedule_store.filter_by(tx, schedule_id=schedule.id, occurrence=run.occurrence)
     done = {item.place for item in held if order_store.find(tx, item.id)}
     ids = {(item.agent_id, item.place): item.id for item in held if item.place not in done}
     for draft in drafts(tx, schedule, now) if ids and schedule.offline else ():
         if key := ids.get((draft.order.agent_id, draft.place)):
-            operations.create(tx, replace(draft.order, id=key, expires_at=run.end_at - draft.needs))
+            lifecycle.create(tx, replace(draft.order, id=key, expires_at=run.end_at - draft.needs))
             done.add(draft.place)
     return {(scope, target) for scope, _, target in (key.partition("/") for key in done)}
 
 
 def stop(tx: Tx, run: Run, reason: str, now: datetime) -> int:
     """Withdraw the orders of a run that have not begun; return the number of those that run."""
-    orders = store.open_orders(tx, run)
+    orders = offline_schedule_store.open_orders(tx, run)
     for order in orders:
         if order.status in NOT_STARTED:
             # Not cancelled: that would interrupt one that its agent has started without the control plane.
-            operations.move(tx, order, Status.EXPIRED, now, outcome="expired", reason=reason)
+            lifecycle.move(tx, order, Status.EXPIRED, now, outcome="expired", reason=reason)
     return sum(order.status == Status.RUNNING for order in orders)

@@ -11,20 +11,16 @@ import msgspec
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.order_kind import record_of
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import hold_store as holds
-from nanny_ops.control.rollouts.store import rollout_store as rollouts
-from nanny_ops.control.schedules import offline_order
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import hold_store
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules import offline_order, work
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules import span as schedule_span
-from nanny_ops.control.schedules import work as schedule_work
-from nanny_ops.control.schedules.store import offline_schedule_store as store
-from nanny_ops.control.schedules.store import schedule_run_store as runs
-from nanny_ops.control.schedules.store import schedule_store as schedules
+from nanny_ops.control.schedules.store import offline_schedule_store, schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.offline_schedule_store import OfflineOrder
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.scripts import scripts, signature
@@ -54,7 +50,7 @@ def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
     if state:
         offset = int.from_bytes(hashlib.sha256(agent.id.encode()).digest()[:4])  # not all agents at once
         state += [(now.timestamp() + offset) // REISSUE]
-        state += sorted(hold.id for hold in holds.active(tx, agent.team_id, micros(now)))
+        state += sorted(hold.id for hold in hold_store.active(tx, agent.team_id, micros(now)))
     return hashlib.sha256(repr(state).encode()).hexdigest()
 
 
@@ -63,7 +59,7 @@ def issue(tx: Tx, agent: HostAgent, signer: Signer, now: datetime) -> SignedSche
     definition.lock(tx, agent.team_id)
     found = [item for schedule in _schedules(tx, agent) for item in _orders(tx, agent, schedule, now)]
     held = sorted(found, key=lambda item: item.occurrence)[:MAX_ORDERS]
-    store.put(tx, held)
+    offline_schedule_store.put(tx, held)
     document = msgspec.json.encode(_to_schedule(tx, agent, held, signer.key_id)).decode()
     signed = signer.sign(schedule_message(agent.id, document))
     return SignedSchedule(version=version(tx, agent, now), document=document, key_id=signer.key_id, signature=signed)
@@ -72,27 +68,32 @@ def issue(tx: Tx, agent: HostAgent, signer: Signer, now: datetime) -> SignedSche
 def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: datetime) -> AckAnswer:
     """Record an order that an agent has started from its schedule; idempotent. Raises NotFound, ValidationFailed."""
     definition.lock(tx, agent.team_id)
-    held = next(iter(store.filter_by(tx, id=order_id, agent_id=agent.id)), None)
+    held = next(iter(offline_schedule_store.filter_by(tx, id=order_id, agent_id=agent.id)), None)
     if held is None:
         raise NotFound(f"No order {order_id[:64]!r} was signed for this agent.")
     started_at = min(micros(now), max(held.occurrence, micros(parse_stamp(start.started_at))))
-    if (schedule := schedules.get(tx, held.schedule_id)) is not None:
+    if (schedule := schedule_store.get(tx, held.schedule_id)) is not None:
         schedule = _advance_if_due(tx, schedule, now)
     if order_store.find(tx, order_id) is None:
-        operations.create(tx, replace(Operation(**held.draft), team_id=agent.team_id, created_at=started_at))
-    order = operations.owned(tx, agent, order_id)
+        lifecycle.create(tx, replace(StoredOrder(**held.draft), team_id=agent.team_id, created_at=started_at))
+    order = lifecycle.owned(tx, agent, order_id)
     if order.started_at is None and schedule is not None and schedule.team_id == agent.team_id:
         detail = {"order_id": order.id, "agent_id": agent.id, "target": order.target}
         schedule_run.SCHEDULES.emit(tx, schedule, "ran_offline", now, **detail)
-        if (run := runs.of_occurrence(tx, schedule.id, held.occurrence)) and run.state in {"missed", "skipped"}:
-            runs.change(tx, run, state="offline", reason="Agents that could not reach the control plane opened it.")
-    return lease.adopt(tx, order, start.claim, started_at, now)
+        if (run := schedule_run_store.of_occurrence(tx, schedule.id, held.occurrence)) and run.state in {
+            "missed",
+            "skipped",
+        }:
+            schedule_run_store.change(
+                tx, run, state="offline", reason="Agents that could not reach the control plane opened it."
+            )
+    return leases.adopt(tx, order, start.claim, started_at, now)
 
 
 def _schedules(tx: Tx, agent: HostAgent) -> Iterator[Schedule]:
-    for schedule in schedules.filter_by(tx, team_id=agent.team_id, offline=True):
-        progress = rollouts.open_of_schedule(tx, schedule.id)
-        if progress is None or progress.state not in schedule_work.STOPPED:
+    for schedule in schedule_store.filter_by(tx, team_id=agent.team_id, offline=True):
+        progress = rollout_store.open_of_schedule(tx, schedule.id)
+        if progress is None or progress.state not in work.STOPPED:
             yield schedule
 
 
@@ -105,8 +106,10 @@ def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iter
     """Yield the agent's open orders of the current run, and new ones for the next occurrences."""
     schedule = _advance_if_due(tx, schedule, now)
     drafts = offline_order.drafts(tx, schedule, now, agent.id)
-    if (run := runs.get_open(tx, schedule.id)) is not None and run.occurrence is not None:
-        for held in store.filter_by(tx, agent_id=agent.id, schedule_id=schedule.id, occurrence=run.occurrence):
+    if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and run.occurrence is not None:
+        for held in offline_schedule_store.filter_by(
+            tx, agent_id=agent.id, schedule_id=schedule.id, occurrence=run.occurrence
+        ):
             if (order := order_store.find(tx, held.id)) is not None and order.status in OPEN:
                 yield held
     spans = islice(schedule_span.planned(schedule, occurrence.load(tx, schedule.window_id), now), OCCURRENCES)
@@ -123,7 +126,7 @@ def _to_schedule(tx: Tx, agent: HostAgent, held: Sequence[OfflineOrder], key_id:
     occurrences: dict[tuple[str, int], OfflineOccurrence] = {}
     needed = set()
     for item in held:
-        record = record_of(Operation(**item.draft))
+        record = record_of(StoredOrder(**item.draft))
         empty = OfflineOccurrence(schedule_id=item.schedule_id, start=stamp(from_micros(item.occurrence)), orders=[])
         occurrences.setdefault((item.schedule_id, item.occurrence), empty).orders.append(record)
         needed |= {record["script_id"], *(hook["script_id"] for hook in record.get("hooks", ()))}

@@ -6,18 +6,16 @@ from datetime import datetime, timedelta
 from itertools import islice, takewhile
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.schedules import offline_order
+from nanny_ops.control.schedules import offline_order, work
 from nanny_ops.control.schedules import span as schedule_span
-from nanny_ops.control.schedules import work as schedule_work
-from nanny_ops.control.schedules.store import schedule_run_store as runs
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, occurrence
 from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
 
-SCHEDULES = definition.Definitions("schedule", store.find, reserved=("calendar", "calendar.ics"))
+SCHEDULES = definition.Definitions("schedule", schedule_store.find, reserved=("calendar", "calendar.ics"))
 #: Maximum occurrences recorded after an outage.
 MAX_MISSED = 100
 MISSED = "No control plane ran while the window was open, or the clock jumped over it."
@@ -25,31 +23,31 @@ MISSED = "No control plane ran while the window was open, or the clock jumped ov
 
 def advance_due(tx: Tx, now: datetime) -> None:
     """Advance all schedules that are due, in the caller's transaction."""
-    while keys := store.due(tx, micros(now)):
+    while keys := schedule_store.due(tx, micros(now)):
         for key in keys:
             advance_by_id(tx, key, now)
 
 
 def advance_by_id(tx: Tx, key: str, now: datetime) -> Schedule | None:
     """Lock and advance a schedule, unless it was deleted."""
-    if (schedule := store.get(tx, key)) is not None:
+    if (schedule := schedule_store.get(tx, key)) is not None:
         definition.lock(tx, schedule.team_id)
-        schedule = store.get(tx, key)
+        schedule = schedule_store.get(tx, key)
     return schedule and advance(tx, schedule, now)
 
 
 def postpone(tx: Tx, key: str, now: datetime) -> None:
     """Retry a schedule whose step has failed in a minute, so that it does not block others."""
-    if (schedule := store.get(tx, key)) is not None:
-        store.change(tx, schedule, due_at=micros(now + timedelta(minutes=1)), checked_at=micros(now))
+    if (schedule := schedule_store.get(tx, key)) is not None:
+        schedule_store.change(tx, schedule, due_at=micros(now + timedelta(minutes=1)), checked_at=micros(now))
 
 
 def advance(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
     """Advance a schedule to the current time, with its team locked; idempotent."""
     occurrences, at = occurrence.load(tx, schedule.window_id), micros(now)
     current = occurrences.current(now)
-    if schedule.checked_at > at + store.SKEW:
-        runs.remove_future(tx, schedule.id, at)
+    if schedule.checked_at > at + schedule_store.SKEW:
+        schedule_run_store.remove_future(tx, schedule.id, at)
     _follow_window(tx, schedule, current, now)
     schedule = _record_missed(tx, schedule, occurrences, current, now)
     if current is not None and _is_undecided(tx, schedule, current, at):
@@ -61,7 +59,7 @@ def advance(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
         else:
             schedule = open_run(tx, schedule, new_run(schedule, current, "open"), now)
     if schedule.paused_until is not None and schedule.paused_until <= at:
-        schedule = store.change(tx, schedule, paused_until=None)
+        schedule = schedule_store.change(tx, schedule, paused_until=None)
         SCHEDULES.emit(tx, schedule, "resumed", now)
     return _plan(tx, schedule, occurrences, now)
 
@@ -81,18 +79,20 @@ def new_run(schedule: Schedule, span: Span, state: str, reason: str = "") -> Run
 
 def open_run(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Schedule:
     """Open a run, replacing one that is still open, and start or continue the schedule's work."""
-    if (earlier := runs.get_open(tx, schedule.id)) is not None:
+    if (earlier := schedule_run_store.get_open(tx, schedule.id)) is not None:
         close_run(tx, schedule, earlier, now, "The next run took over.")
-    runs.add(tx, run := replace(run, is_open=True))
-    run = runs.change(tx, run, **schedule_work.start(tx, schedule, run, now)._asdict())
+    schedule_run_store.add(tx, run := replace(run, is_open=True))
+    run = schedule_run_store.change(tx, run, **work.start(tx, schedule, run, now)._asdict())
     _emit(tx, schedule, run, "opened" if run.state == "open" else run.state, now)
-    return schedule if run.state != "open" else store.change(tx, schedule, last_at=micros(now))
+    return schedule if run.state != "open" else schedule_store.change(tx, schedule, last_at=micros(now))
 
 
 def close_run(tx: Tx, schedule: Schedule, run: Run, now: datetime, reason: str = "") -> None:
     """Close a run; running orders finish."""
     state, end = "closed" if run.state == "open" else run.state, max(run.start_at, min(run.end_at, micros(now)))
-    run = runs.change(tx, run, is_open=False, state=state, end_at=end, reason=f"{run.reason} {reason}".strip())
+    run = schedule_run_store.change(
+        tx, run, is_open=False, state=state, end_at=end, reason=f"{run.reason} {reason}".strip()
+    )
     if running := offline_order.stop(tx, run, "The window has closed.", now):
         sentence = f"Orders that still run and are left to finish: {running}."
         _emit(tx, schedule, replace(run, reason=sentence), "overrun", now)
@@ -100,24 +100,24 @@ def close_run(tx: Tx, schedule: Schedule, run: Run, now: datetime, reason: str =
 
 
 def _follow_window(tx: Tx, schedule: Schedule, current: Span | None, now: datetime) -> None:
-    if (run := runs.get_open(tx, schedule.id)) is None:
+    if (run := schedule_run_store.get_open(tx, schedule.id)) is None:
         return
     end = schedule_span.end_of(schedule, run, current, now)
     if end <= now:
         close_run(tx, schedule, run, now, "A change of the window closed it." if micros(now) < run.end_at else "")
     elif micros(end) != run.end_at:
-        runs.change(tx, run, end_at=micros(end))
+        schedule_run_store.change(tx, run, end_at=micros(end))
         if micros(end) < run.end_at:
             offline_order.stop(tx, run, "The window was shortened.", now)
 
 
 def _is_undecided(tx: Tx, schedule: Schedule, span: Span, at: int) -> bool:
     """Return whether an occurrence needs a run; one that an edit has moved keeps the run that it has."""
-    if runs.of_occurrence(tx, schedule.id, micros(span.start)) is not None:
+    if schedule_run_store.of_occurrence(tx, schedule.id, micros(span.start)) is not None:
         return False
     if schedule_span.is_new(schedule, span):
         return True
-    return not runs.between(tx, schedule.id, micros(span.start), at + store.SKEW, 1)
+    return not schedule_run_store.between(tx, schedule.id, micros(span.start), at + schedule_store.SKEW, 1)
 
 
 def _record_missed(
@@ -129,29 +129,37 @@ def _record_missed(
     started = takewhile(lambda span: span.start <= now, occurrences.allowed_after(from_micros(schedule.start_at - 1)))
     missed = []
     for span in islice(started, MAX_MISSED):
-        if span != current and span.end <= now and runs.of_occurrence(tx, schedule.id, micros(span.start)) is None:
+        if (
+            span != current
+            and span.end <= now
+            and schedule_run_store.of_occurrence(tx, schedule.id, micros(span.start)) is None
+        ):
             reason = schedule_span.skip_reason(schedule, span.start)
-            runs.add(tx, run := new_run(schedule, span, "skipped" if reason else "missed", reason or MISSED))
+            schedule_run_store.add(
+                tx, run := new_run(schedule, span, "skipped" if reason else "missed", reason or MISSED)
+            )
             missed += [] if reason else [run]
     if not missed:
         return schedule
     _emit(tx, schedule, missed[-1], "missed", now, count=len(missed))
-    return store.change(tx, schedule, missed=schedule.missed + len(missed))
+    return schedule_store.change(tx, schedule, missed=schedule.missed + len(missed))
 
 
 def _plan(tx: Tx, schedule: Schedule, occurrences: Occurrences, now: datetime) -> Schedule:
     """Store the next times of a schedule, and pass the open run to its work."""
-    at, run = micros(now), runs.get_open(tx, schedule.id)
+    at, run = micros(now), schedule_run_store.get_open(tx, schedule.id)
     skips, schedule = (schedule.skip_at or 0) > at, replace(schedule, skip_at=None)
     if skips:  # it means the next occurrence, wherever an edit has moved that
         schedule = replace(schedule, skip_at=_start(next(schedule_span.planned(schedule, occurrences, now), None)))
     start_at = _start(next(occurrences.allowed_after(now), None))
     next_at = _start(next(schedule_span.planned(schedule, occurrences, now), None))
-    schedule = store.change(tx, schedule, checked_at=at, start_at=start_at, next_at=next_at, skip_at=schedule.skip_at)
-    ask_at = schedule_work.request_early_approval(tx, schedule, now) if run is None else None
-    schedule_work.follow(tx, schedule, None if schedule_span.is_paused(schedule, now) else run, now)
+    schedule = schedule_store.change(
+        tx, schedule, checked_at=at, start_at=start_at, next_at=next_at, skip_at=schedule.skip_at
+    )
+    ask_at = work.request_early_approval(tx, schedule, now) if run is None else None
+    work.follow(tx, schedule, None if schedule_span.is_paused(schedule, now) else run, now)
     times = (start_at, ask_at, schedule.paused_until, run.end_at if run else None)
-    return store.change(tx, schedule, due_at=min(filter(None, times), default=None))
+    return schedule_store.change(tx, schedule, due_at=min(filter(None, times), default=None))
 
 
 def _start(span: Span | None) -> int | None:
@@ -159,10 +167,10 @@ def _start(span: Span | None) -> int | None:
 
 
 def _record(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> None:
-    runs.add(tx, run)
+    schedule_run_store.add(tx, run)
     _emit(tx, schedule, run, run.state, now)
 
 
 def _emit(tx: Tx, schedule: Schedule, run: Run, event: str, now: datetime, **more: int) -> None:
     detail = {"run_id": run.id, "start": stamp_micros(run.start_at), "end": stamp_micros(run.end_at), **more}
-    SCHEDULES.emit(tx, schedule, event, now, **detail, reason=run.reason, **schedule_work.order_ids(run))
+    SCHEDULES.emit(tx, schedule, event, now, **detail, reason=run.reason, **work.order_ids(run))

@@ -7,13 +7,10 @@ from datetime import datetime, timedelta
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.schedules import conflict as schedule_conflict
-from nanny_ops.control.schedules import offline_order
+from nanny_ops.control.schedules import conflict, offline_order, work
 from nanny_ops.control.schedules import run as schedule_run
-from nanny_ops.control.schedules import work as schedule_work
 from nanny_ops.control.schedules.run import SCHEDULES, advance
-from nanny_ops.control.schedules.store import schedule_run_store as runs
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, local_time, occurrence
 from nanny_ops.control.windows.occurrence import Span
@@ -41,7 +38,7 @@ def draft(
     definition.lock(tx, team_id)
     SCHEDULES.check_name(tx, team_id, request.name, request.description, old)
     window, at = WINDOWS.get(tx, [team_id], request.window), micros(now)
-    schedule_work.check(tx, team_id, request)
+    work.check(tx, team_id, request)
     first = {"id": f"schedule-{uuid.uuid4()}", "created_by": person.id, "created_at": at, "checked_at": at}
     values = (vars(old) if old else first) | {
         "team_id": team_id,
@@ -53,16 +50,16 @@ def draft(
         "updated_by": person.id,
         "updated_at": at,
     }
-    schedule, revision = Schedule(**values), store.revision_of_team(tx, team_id)
+    schedule, revision = Schedule(**values), schedule_store.revision_of_team(tx, team_id)
     if revision != checked:
-        schedule_conflict.check_schedule(tx, schedule, now)
+        conflict.check_schedule(tx, schedule, now)
     return schedule, revision
 
 
 def create(tx: Tx, person: Person, request: ScheduleRequest, now: datetime, checked: int | None = None) -> Schedule:
     """Store a schedule; it runs at once if its window is open. Raises as :func:`draft` does."""
     schedule, _ = draft(tx, person, "", request, now, checked)
-    store.add(tx, schedule)
+    schedule_store.add(tx, schedule)
     SCHEDULES.log(tx, schedule, "create", "created", now, mode=request.policy.mode)
     return advance(tx, schedule, now)
 
@@ -75,8 +72,8 @@ def change(
     new, _ = draft(tx, person, old.id, request, now, checked)
     if not (fields := definition.changed_fields(old.request, new.request)):
         return old
-    new = store.change(tx, old, **vars(replace(new, prepared_for=None)))
-    schedule_work.withdraw_unstarted(tx, new, now)
+    new = schedule_store.change(tx, old, **vars(replace(new, prepared_for=None)))
+    work.withdraw_unstarted(tx, new, now)
     SCHEDULES.log(tx, new, "change", "changed", now, fields=fields)
     return advance(tx, new, now)
 
@@ -84,10 +81,10 @@ def change(
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
     """Delete a schedule and abort its unfinished work. Raises Forbidden, NotFound."""
     schedule = SCHEDULES.get_to_change(tx, person, key)
-    if (run := runs.get_open(tx, schedule.id)) is not None:
+    if (run := schedule_run_store.get_open(tx, schedule.id)) is not None:
         schedule_run.close_run(tx, schedule, run, now, "The schedule was deleted.")
-    schedule_work.abort(tx, schedule, now)
-    store.remove(tx, schedule.id)
+    work.abort(tx, schedule, now)
+    schedule_store.remove(tx, schedule.id)
     SCHEDULES.log(tx, schedule, "delete", "deleted", now)
 
 
@@ -97,10 +94,10 @@ def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedu
     end = micros(local_time.parse_time(until, occurrence.load(tx, schedule.window_id).zone, "until")) if until else None
     if end is not None and end <= micros(now):
         raise ValidationFailed(f"until: {stamp_micros(end)} has passed; name a later time, or none.", field="until")
-    if schedule.paused_until != (end or store.INDEFINITELY):
-        schedule = store.change(tx, schedule, paused_until=end or store.INDEFINITELY, skip_at=None)
+    if schedule.paused_until != (end or schedule_store.INDEFINITELY):
+        schedule = schedule_store.change(tx, schedule, paused_until=end or schedule_store.INDEFINITELY, skip_at=None)
         SCHEDULES.log(tx, schedule, "pause", "paused", now, until=stamp_micros(end) or "")
-    if (run := runs.get_open(tx, schedule.id)) is not None:
+    if (run := schedule_run_store.get_open(tx, schedule.id)) is not None:
         offline_order.stop(tx, run, "The schedule was paused.", now)
     return advance(tx, schedule, now)
 
@@ -111,7 +108,7 @@ def resume(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
     if schedule.paused_until is None and schedule.skip_at is None:
         return schedule
     SCHEDULES.log(tx, schedule, "resume", "resumed", now)
-    return advance(tx, store.change(tx, schedule, paused_until=None, skip_at=None), now)
+    return advance(tx, schedule_store.change(tx, schedule, paused_until=None, skip_at=None), now)
 
 
 def skip(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
@@ -122,7 +119,7 @@ def skip(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
     if schedule.next_at is None:
         raise Conflict(f"The schedule '{schedule.name}' has no next run to skip; it is paused or finished.")
     SCHEDULES.log(tx, schedule, "skip", "changed", now, skip_at=stamp_micros(schedule.next_at))
-    return advance(tx, store.change(tx, schedule, skip_at=schedule.next_at), now)
+    return advance(tx, schedule_store.change(tx, schedule, skip_at=schedule.next_at), now)
 
 
 def run_now(tx: Tx, person: Person, key: str, request: ScheduleRunRequest, now: datetime) -> Schedule:
@@ -131,14 +128,14 @@ def run_now(tx: Tx, person: Person, key: str, request: ScheduleRunRequest, now: 
     span = Span(now, now + timedelta(seconds=request.duration_seconds))
     if schedule.paused_until is not None:
         raise Conflict(f"The schedule '{schedule.name}' is paused; resume it first.")
-    if (run := runs.get_open(tx, schedule.id)) is not None and schedule_work.is_running(tx, schedule, run):
+    if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and work.is_running(tx, schedule, run):
         raise Conflict(f"The schedule '{schedule.name}' is running; wait for {run.order_id or 'its orders'} to end.")
     blackout = occurrence.load(tx, schedule.window_id).find_blackout(span.start, span.end)
     if blackout is not None and not request.force:
         raise Conflict(f"{blackout.reason} Force the run (--force) to start it anyway.")
     manual = replace(schedule_run.new_run(schedule, span, "open"), occurrence=None)
     schedule = schedule_run.open_run(tx, schedule, manual, now)
-    if (run := runs.get_open(tx, schedule.id)) is not None and run.state != "open":
+    if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and run.state != "open":
         raise Conflict(run.reason)
     audit.note(tx, "schedule.run", schedule.id, now, schedule.team_id, name=schedule.name, force=request.force)
     return advance(tx, schedule, now)

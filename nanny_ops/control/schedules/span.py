@@ -5,8 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.schedules.store import schedule_run_store as runs
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
@@ -19,10 +18,10 @@ TICK = timedelta(seconds=5)
 
 def current_and_next(tx: Tx, schedule_id: str, now: datetime) -> tuple[Span | None, Span | None]:
     """Return the time that is open for a schedule's work and the next one; a deleted schedule has neither."""
-    schedule = store.get(tx, schedule_id)
+    schedule = schedule_store.get(tx, schedule_id)
     if schedule is None:
         return None, None
-    occurrences, run = occurrence.load(tx, schedule.window_id), runs.get_open(tx, schedule_id)
+    occurrences, run = occurrence.load(tx, schedule.window_id), schedule_run_store.get_open(tx, schedule_id)
     following = next(planned(schedule, occurrences, now), None)
     started = occurrences.current(now)
     if started and is_new(schedule, started) and not skip_reason(schedule, started.start):
@@ -35,7 +34,7 @@ def current_and_next(tx: Tx, schedule_id: str, now: datetime) -> tuple[Span | No
 
 def planned(schedule: Schedule, occurrences: Occurrences, now: datetime) -> Iterator[Span]:
     """Yield the occurrences after now in which a schedule will run."""
-    if schedule.paused_until != store.INDEFINITELY:
+    if schedule.paused_until != schedule_store.INDEFINITELY:
         since = max(now, from_micros((schedule.paused_until or 0) - 1))
         yield from (span for span in occurrences.allowed_after(since) if micros(span.start) != schedule.skip_at)
 

@@ -7,7 +7,7 @@ import msgspec
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
-from nanny_ops.control.schedules import conflict as schedule_conflict
+from nanny_ops.control.schedules import conflict
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
@@ -27,7 +27,7 @@ def to_rollout(schedule: Schedule) -> RolloutRequest:
 
 def choose(tx: Tx, schedule: Schedule) -> selection.SelectionResult:
     """Return the targets that a schedule would patch now."""
-    wanted, unwanted = schedule_conflict.selections(schedule.request)
+    wanted, unwanted = conflict.selections(schedule.request)
     start_stopped = schedule.request["policy"]["start_stopped"]
     return selection.choose(tx, schedule.team_id, wanted, unwanted, start_stopped=start_stopped)
 

@@ -8,8 +8,8 @@ from datetime import datetime
 import structlog
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.schedules.store import schedule_store as schedules
-from nanny_ops.control.windows import store as windows
+from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
@@ -17,7 +17,7 @@ log = structlog.get_logger()
 
 async def advance_schedules(database: Database, clock: Callable[[], datetime]) -> None:
     """Advance the schedules that are due, each in a transaction of its own."""
-    while keys := await database.read(lambda tx: schedules.due(tx, micros(clock()))):
+    while keys := await database.read(lambda tx: schedule_store.due(tx, micros(clock()))):
         await asyncio.to_thread(importlib.import_module, f"{__package__}.run")
         for key in keys:
             await _advance(database, key, clock)
@@ -25,7 +25,7 @@ async def advance_schedules(database: Database, clock: Callable[[], datetime]) -
 
 async def refresh_calendars(database: Database, clock: Callable[[], datetime]) -> None:
     """Read the calendars again that are due."""
-    if await database.read(lambda tx: windows.stale_calendar(tx, micros(clock()))):
+    if await database.read(lambda tx: window_store.stale_calendar(tx, micros(clock()))):
         from nanny_ops.control.windows import calendar as window_calendar
 
         await window_calendar.refresh_stale(database, clock)

@@ -10,9 +10,8 @@ from nanny_ops.control.fleet import selection_warning
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules import terms as schedule_terms
-from nanny_ops.control.schedules import work as schedule_work
-from nanny_ops.control.schedules.store import schedule_run_store as runs
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules import work
+from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRun
@@ -20,19 +19,19 @@ from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRun
 
 def page(tx: Tx, person: Person, limit: int, offset: int, name: str, now: datetime) -> tuple[list[Schedule], int]:
     """Return a page of schedules by name, and the total."""
-    found, total = store.page(tx, person.teams, limit, offset, name)
+    found, total = schedule_store.page(tx, person.teams, limit, offset, name)
     return [to_response(tx, schedule, now) for schedule in found], total
 
 
-def page_of_runs(tx: Tx, schedule: store.Schedule, limit: int, offset: int) -> tuple[list[ScheduleRun], int]:
+def page_of_runs(tx: Tx, schedule: schedule_store.Schedule, limit: int, offset: int) -> tuple[list[ScheduleRun], int]:
     """Return a page of runs, newest first, and the total."""
-    found, total = runs.page(tx, schedule.id, limit, offset)
+    found, total = schedule_run_store.page(tx, schedule.id, limit, offset)
     return [_to_run(tx, run) for run in found], total
 
 
-def to_response(tx: Tx, schedule: store.Schedule, now: datetime) -> Schedule:
+def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Schedule:
     """Return a schedule with its next occurrence and its last run."""
-    occurrences, last = occurrence.load(tx, schedule.window_id), runs.last(tx, schedule.id)
+    occurrences, last = occurrence.load(tx, schedule.window_id), schedule_run_store.last(tx, schedule.id)
     following = next(schedule_span.planned(schedule, occurrences, now), None)
     paused = schedule_span.is_paused(schedule, now)
     active = following or (last and last.is_open) or next(occurrences.upcoming(now), None)
@@ -42,7 +41,9 @@ def to_response(tx: Tx, schedule: store.Schedule, now: datetime) -> Schedule:
         window_id=schedule.window_id,
         time_zone=occurrences.zone.key,
         state="paused" if paused else "active" if active else "finished",
-        paused_until=None if schedule.paused_until == store.INDEFINITELY else stamp_micros(schedule.paused_until),
+        paused_until=None
+        if schedule.paused_until == schedule_store.INDEFINITELY
+        else stamp_micros(schedule.paused_until),
         skip_at=stamp_micros(schedule.skip_at),
         next=occurrences.to_response(following) if following else None,
         last_run=_to_run(tx, last) if last else None,
@@ -59,7 +60,7 @@ def with_forecast(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     return replace(shown, warnings=unmatched + schedule_forecast.of_schedule(tx, shown, now))
 
 
-def _to_run(tx: Tx, run: runs.Run) -> ScheduleRun:
+def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:
     return ScheduleRun(
         id=run.id,
         schedule_id=run.schedule_id,
@@ -68,6 +69,6 @@ def _to_run(tx: Tx, run: runs.Run) -> ScheduleRun:
         end=stamp(from_micros(run.end_at)),
         state=cast("RunState", run.state),
         reason=run.reason,
-        result=schedule_work.result(tx, run),
-        **schedule_work.order_ids(run),
+        result=work.result(tx, run),
+        **work.order_ids(run),
     )

@@ -6,21 +6,19 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.maintenance import kind as maintenance
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.maintenance import kind as maintenance_kind
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import unprotected
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.rollouts import kind as rollout
-from nanny_ops.control.rollouts import lock as rollout_lock
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.rollouts import lock
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.state import Run as RolloutRun
-from nanny_ops.control.rollouts.store import rollout_store as rollouts
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import offline_order
 from nanny_ops.control.schedules import terms as schedule_terms
-from nanny_ops.control.schedules.store import offline_schedule_store as offline_store
-from nanny_ops.control.schedules.store import schedule_run_store as runs
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import offline_schedule_store, schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.errors import NannyError, ValidationFailed
@@ -89,7 +87,7 @@ def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> int | N
     ahead = timedelta(hours=min(APPROVAL_LEAD_HOURS, schedule.request["approval_hours"] / 2))
     if now < (ask_at := from_micros(schedule.next_at) - ahead):
         return micros(ask_at)
-    store.change(tx, schedule, prepared_for=schedule.next_at)
+    schedule_store.change(tx, schedule, prepared_for=schedule.next_at)
     if _unfinished(tx, schedule) is None:
         with suppress(NannyError):  # tried again and reported when the window opens
             _start_rollout(tx, schedule, now)
@@ -100,22 +98,26 @@ def follow(tx: Tx, schedule: Schedule, run: Run | None, now: datetime) -> None:
     """Notify unfinished work that ``run`` is open, or that no run is."""
     order = _unfinished(tx, schedule)
     if order is not None and order.kind == "maintenance":
-        maintenance.set_deadline(tx, order.id, from_micros(run.end_at) if run else now, now)
+        maintenance_kind.set_deadline(tx, order.id, from_micros(run.end_at) if run else now, now)
     elif order is not None:
-        rollout.wake(tx, schedule.id, now)
+        rollout_kind.wake(tx, schedule.id, now)
 
 
 def withdraw_unstarted(tx: Tx, schedule: Schedule, now: datetime) -> None:
     """Abort a rollout that was planned ahead and has not started, since its schedule has changed."""
     order = _unfinished(tx, schedule)
-    if order and (order.kind, order.status) == ("rollout", Status.PENDING) and not runs.get_open(tx, schedule.id):
-        rollout.abort(RolloutRun.load(tx, order, now), "Its schedule was changed.")
+    if (
+        order
+        and (order.kind, order.status) == ("rollout", Status.PENDING)
+        and not schedule_run_store.get_open(tx, schedule.id)
+    ):
+        rollout_kind.abort(RolloutRun.load(tx, order, now), "Its schedule was changed.")
 
 
 def abort(tx: Tx, schedule: Schedule, now: datetime) -> None:
     """Abort the unfinished work of a schedule that is deleted."""
-    rollout.abort_scheduled(tx, schedule.id, now)
-    maintenance.abort_scheduled(tx, schedule.id, now)
+    rollout_kind.abort_scheduled(tx, schedule.id, now)
+    maintenance_kind.abort_scheduled(tx, schedule.id, now)
 
 
 def is_running(tx: Tx, schedule: Schedule, run: Run) -> bool:
@@ -123,13 +125,13 @@ def is_running(tx: Tx, schedule: Schedule, run: Run) -> bool:
     order = _unfinished(tx, schedule)
     if order is not None and _state(tx, order) not in STOPPED:
         return order.status == Status.PENDING or _state(tx, order) != "waiting"
-    return bool(offline_store.open_orders(tx, run))
+    return bool(offline_schedule_store.open_orders(tx, run))
 
 
 def result(tx: Tx, run: Run) -> str:
     """Return the state of a run's work or its outcome, and counts of the orders that agents held."""
-    order = operations.find(tx, run.order_id) if run.order_id else None
-    counts = offline_store.count_orders(tx, run)
+    order = order_store.find(tx, run.order_id) if run.order_id else None
+    counts = offline_schedule_store.count_orders(tx, run)
     words = [] if order is None else [order.outcome or _state(tx, order)]
     words += [f"{number} {outcome}" for outcome, number in counts.items()]
     bare = len(unprotected.of_parent(tx, order.id)) if order else 0
@@ -141,7 +143,7 @@ def order_ids(run: Run) -> dict[str, str]:
     return {f"{kind}_id": run.order_id if run.order_id.startswith(kind) else "" for kind in ("rollout", "maintenance")}
 
 
-def _gives_way(tx: Tx, schedule: Schedule, earlier: Operation, now: datetime) -> bool:
+def _gives_way(tx: Tx, schedule: Schedule, earlier: StoredOrder, now: datetime) -> bool:
     """End a rollout that only waits for locked guests, so that the other targets do not lose this window to them.
 
     One with approvals continues, since a new one would have to be approved while its window is open.
@@ -149,30 +151,30 @@ def _gives_way(tx: Tx, schedule: Schedule, earlier: Operation, now: datetime) ->
     if earlier.kind != "rollout" or schedule.request["approvers"]:
         return False
     run = RolloutRun.load(tx, earlier, now)
-    if run.ring is not run.progress.rings[-1] or not rollout_lock.are_all_that_is_left(run):
+    if run.ring is not run.progress.rings[-1] or not lock.are_all_that_is_left(run):
         return False
-    return rollout.abort(run, "The next run of its schedule takes the guests that were locked.").status not in OPEN
+    return rollout_kind.abort(run, "The next run of its schedule takes the guests that were locked.").status not in OPEN
 
 
-def _unfinished(tx: Tx, schedule: Schedule) -> Operation | None:
-    if (progress := rollouts.open_of_schedule(tx, schedule.id)) is not None:
-        return operations.find(tx, progress.operation_id)
-    order = operations.find(tx, key) if (key := runs.last_order(tx, schedule.id)) else None
+def _unfinished(tx: Tx, schedule: Schedule) -> StoredOrder | None:
+    if (progress := rollout_store.open_of_schedule(tx, schedule.id)) is not None:
+        return order_store.find(tx, progress.operation_id)
+    order = order_store.find(tx, key) if (key := schedule_run_store.last_order(tx, schedule.id)) else None
     return order if order is not None and order.status in OPEN else None
 
 
-def _state(tx: Tx, order: Operation) -> str:
-    return rollouts.get(tx, order.id).state if order.kind == "rollout" else maintenance.state(tx, order.id)
+def _state(tx: Tx, order: StoredOrder) -> str:
+    return rollout_store.get(tx, order.id).state if order.kind == "rollout" else maintenance_kind.state(tx, order.id)
 
 
 def _start_rollout(
     tx: Tx, schedule: Schedule, now: datetime, leave_out: Collection[Place] = (), occurrence: int | None = None
-) -> Operation:
+) -> StoredOrder:
     person, request = schedule_terms.operator(schedule), schedule_terms.to_rollout(schedule)
-    return rollout.start(tx, person, request, now, schedule.id, leave_out, occurrence=occurrence)
+    return rollout_kind.start(tx, person, request, now, schedule.id, leave_out, occurrence=occurrence)
 
 
-def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Operation:
+def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> StoredOrder:
     terms = schedule_terms.restore(schedule)
     hosts = sorted(schedule_terms.choose(tx, schedule).targets, key=lambda host: host.name)
     if not hosts:
@@ -187,4 +189,4 @@ def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> O
         team_id=schedule.team_id,
     )
     person = schedule_terms.operator(schedule)
-    return maintenance.start(tx, person, request, now, schedule_id=schedule.id, not_after=from_micros(run.end_at))
+    return maintenance_kind.start(tx, person, request, now, schedule_id=schedule.id, not_after=from_micros(run.end_at))

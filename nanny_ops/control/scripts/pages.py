@@ -10,10 +10,9 @@ from nanny_ops.control.console.form_values import read_record
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.scripts import scripts
-from nanny_ops.control.scripts import signature as signatures
-from nanny_ops.control.scripts.api import script as api
-from nanny_ops.control.scripts.api import signature as signing
+from nanny_ops.control.scripts import scripts, signature
+from nanny_ops.control.scripts.api import script as script_api
+from nanny_ops.control.scripts.api import signature as signature_api
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol import text_file
 
@@ -24,11 +23,11 @@ Text = Annotated[str, Form()]
 @router.get("/scripts")
 async def show_scripts(visit: AsVisit, paging: Paging) -> Response:
     """List the scripts with who has signed them, and the signing keys."""
-    listed = await api.list_scripts(visit.person, visit.control, paging)
+    listed = await script_api.list_scripts(visit.person, visit.control, paging)
     signers = await visit.control.database.read(
         lambda tx: {script.id: _signers(tx, visit, script.id) for script in listed.items}
     )
-    keys = await signing.list_signing_keys(visit.person, visit.control)
+    keys = await signature_api.list_signing_keys(visit.person, visit.control)
     return visit.render("script_list.html", scripts=listed, signers=signers, keys=keys)
 
 
@@ -40,9 +39,9 @@ async def add_script(visit: AsVisit, content: Text = "", team_id: Text = "") -> 
         if content.strip():
             raise ValidationFailed("Choose a file or paste the content, not both.", field="file")
         content = _decode(await file.read())
-    body = await read_record(visit, api.NewScript, "name", "description", content=content)
+    body = await read_record(visit, script_api.NewScript, "name", "description", content=content)
     person, response = visit.person.within(team_id) if team_id else visit.person, Response()
-    added = await api.create_script(body, person, visit.control, response)
+    added = await script_api.create_script(body, person, visit.control, response)
     notice = "Script added." if response.status_code == 201 else "This version exists already."
     return visit.redirect(f"/console/scripts/{added.id}", notice)
 
@@ -53,7 +52,7 @@ async def show_script(visit: AsVisit, script_id: str) -> Response:
     script, signers = await visit.control.database.read(
         lambda tx: (scripts.named(tx, script_id, visit.person.teams), _signers(tx, visit, script_id))
     )
-    keys = await signing.list_signing_keys(visit.person, visit.control)
+    keys = await signature_api.list_signing_keys(visit.person, visit.control)
     content = script.content.decode(errors="replace")
     return visit.render("script.html", script=script, content=content, signers=signers, keys=keys)
 
@@ -61,8 +60,8 @@ async def show_script(visit: AsVisit, script_id: str) -> Response:
 @router.post("/scripts/{script_id}/signatures")
 async def add_signature(visit: AsVisit, script_id: str, signature: Text = "") -> Response:
     """Add a signature that was made elsewhere."""
-    body = await read_record(visit, signing.NewSignature, "key_id", signature="".join(signature.split()))
-    await signing.sign_script(script_id, body, visit.person, visit.control, Response())
+    body = await read_record(visit, signature_api.NewSignature, "key_id", signature="".join(signature.split()))
+    await signature_api.sign_script(script_id, body, visit.person, visit.control, Response())
     return visit.back("Signature verified and added.")
 
 
@@ -70,22 +69,22 @@ async def add_signature(visit: AsVisit, script_id: str, signature: Text = "") ->
 async def add_key(visit: AsVisit, public_key: Text = "") -> Response:
     """Register a public key, given alone or after its id as ``script keygen`` prints it."""
     body = await read_record(
-        visit, signing.NewSigningKey, "name", "team_id", public_key="".join(public_key.split()[-1:])
+        visit, signature_api.NewSigningKey, "name", "team_id", public_key="".join(public_key.split()[-1:])
     )
-    await signing.create_signing_key(body, visit.person, visit.control, Response())
+    await signature_api.create_signing_key(body, visit.person, visit.control, Response())
     return visit.back("Key added.")
 
 
 @router.post("/signing-keys/{key_id}/retire")
 async def retire_key(visit: AsVisit, key_id: str) -> Response:
     """Retire a key permanently."""
-    await signing.retire_signing_key(key_id, visit.person, visit.control)
+    await signature_api.retire_signing_key(key_id, visit.person, visit.control)
     return visit.back("Key retired.")
 
 
 def _signers(tx: Tx, visit: Visit, script_id: str) -> list[str]:
     with suppress(NotFound):
-        found = signatures.of_script(tx, script_id, visit.person.teams, visit.control.signer.key_id)
+        found = signature.of_script(tx, script_id, visit.person.teams, visit.control.signer.key_id)
         return [signature.key_id for signature in found.signatures]
     return []
 

@@ -7,10 +7,9 @@ from datetime import datetime
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.scripts import signature as signatures
+from nanny_ops.control.scripts import signature
 from nanny_ops.control.scripts.signing import Signer
-from nanny_ops.control.scripts.store import release_store as store
-from nanny_ops.control.scripts.store import signature_store as keys
+from nanny_ops.control.scripts.store import release_store, signature_store
 from nanny_ops.control.scripts.store.release_store import Release
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import release as wire
@@ -25,25 +24,25 @@ def add(
     """Store and sign an archive; return its release, and whether it is new. Raises Forbidden."""
     team_id = person.team_for("operator", "patch")
     release_id = identifier(version, sha256)
-    known = store.get(tx, release_id, [team_id])
-    if known is None and store.exists(
+    known = release_store.get(tx, release_id, [team_id])
+    if known is None and release_store.exists(
         tx, release_id
     ):  # another team has added the same archive; each team has its own release
         release_id = identifier(version, hashlib.sha256(f"{team_id} {sha256}".encode()).hexdigest())
-        known = store.get(tx, release_id, [team_id])
+        known = release_store.get(tx, release_id, [team_id])
     if known is not None:
         return known, False
     release = Release(release_id, team_id, version, sha256, size, person.id, micros(now))
-    store.add(tx, release, pieces)
+    release_store.add(tx, release, pieces)
     signed = signer.sign(release_message(release_id, sha256))
-    store.sign(tx, release_id, keys.row_id(None, signer.key_id), signed, micros(now))
+    release_store.sign(tx, release_id, signature_store.row_id(None, signer.key_id), signed, micros(now))
     audit.note(tx, "release.add", release_id, now, team_id, sha256=sha256)
     return release, True
 
 
 def named(tx: Tx, release_id: str, teams: Collection[str]) -> Release:
     """Return a release of these teams. Raises NotFound."""
-    release = store.get(tx, release_id, teams)
+    release = release_store.get(tx, release_id, teams)
     if release is None:
         raise NotFound(f"There is no release '{release_id[:128]}'.")
     return release
@@ -52,7 +51,7 @@ def named(tx: Tx, release_id: str, teams: Collection[str]) -> Release:
 def signed_by(tx: Tx, release_id: str, teams: Collection[str], own_key: str) -> ScriptSignatures:
     """Return the signatures of a release, the one by ``own_key`` first. Raises NotFound."""
     release = named(tx, release_id, teams)
-    found = [signature for signature in store.signatures(tx, release.id, teams) if not signature.retired]
+    found = [signature for signature in release_store.signatures(tx, release.id, teams) if not signature.retired]
     if not found:
         raise NotFound(f"The release '{release_id}' has no signature by a valid key.")
     found.sort(key=lambda signature: (signature.key_id != own_key, not signature.is_control_plane))
@@ -66,8 +65,8 @@ def accept(tx: Tx, person: Person, release_id: str, offered: ScriptSignature, no
     """Store a signature made elsewhere; return False if it exists. Raises NotFound, Forbidden, ValidationFailed."""
     release = named(tx, release_id, person.teams)
     message = release_message(release.id, release.sha256)
-    rows = signatures.signing(tx, person, offered, message)
-    added = [store.sign(tx, release.id, key.id, offered.signature, micros(now), person.id) for key in rows]
+    rows = signature.signing(tx, person, offered, message)
+    added = [release_store.sign(tx, release.id, key.id, offered.signature, micros(now), person.id) for key in rows]
     if any(added):
         audit.note(tx, "release.sign", release.id, now, release.team_id, key=offered.key_id, sha256=release.sha256)
     return any(added)

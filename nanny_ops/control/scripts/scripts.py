@@ -9,7 +9,7 @@ from functools import cache
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person, Principal
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.scripts.store import script_store as store
+from nanny_ops.control.scripts.store import script_store
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.patch_scripts.assembled import assembled
@@ -29,10 +29,10 @@ def identifier(name: str, sha256: str) -> str:
 
 def ship(tx: Tx, now: datetime) -> None:
     """Store the versions that are shipped with this release, if missing."""
-    known = {script.id for script in store.shipped(tx)}
+    known = {script.id for script in script_store.shipped(tx)}
     for script_id, name, content, checksum in shipped_scripts():
         if script_id not in known:
-            store.add(
+            script_store.add(
                 tx,
                 Script(
                     id=script_id,
@@ -62,10 +62,12 @@ def add(tx: Tx, person: Person, upload: ScriptUpload, now: datetime) -> tuple[Sc
     content = _checked(upload)
     checksum = hashlib.sha256(content).hexdigest()
     script_id = identifier(upload.name, checksum)
-    known = store.get(tx, script_id, [team_id])
-    if known is None and store.exists(tx, script_id):  # another team has the same script, which this team must not see
+    known = script_store.get(tx, script_id, [team_id])
+    if known is None and script_store.exists(
+        tx, script_id
+    ):  # another team has the same script, which this team must not see
         script_id = identifier(upload.name, hashlib.sha256(team_id.encode() + content).hexdigest())
-        known = store.get(tx, script_id, [team_id])
+        known = script_store.get(tx, script_id, [team_id])
     if known is not None:
         return known, False
     script = Script(
@@ -80,14 +82,14 @@ def add(tx: Tx, person: Person, upload: ScriptUpload, now: datetime) -> tuple[Sc
         created_at=micros(now),
         created_by=person.id,
     )
-    store.add(tx, script)
+    script_store.add(tx, script)
     audit.note(tx, "script.add", script.id, now, team_id, sha256=script.sha256)
     return script, True
 
 
 def named(tx: Tx, script_id: str, teams: Collection[str]) -> Script:
     """Return a version that these teams may use. Raises NotFound."""
-    script = store.get(tx, script_id, teams)
+    script = script_store.get(tx, script_id, teams)
     if script is None:
         raise NotFound(f"There is no script '{script_id}'.")
     return script
@@ -108,7 +110,7 @@ def for_families(tx: Tx, families: Collection[str]) -> Script:
     words = [word for family in families for word in family.lower().split()]
     name, reason = script_for(words)
     own = {script_id for script_id, *_ in shipped_scripts()}  # the newest one depends on the clock and on downgrades
-    if versions := [script for script in store.shipped(tx) if script.name == name]:
+    if versions := [script for script in script_store.shipped(tx) if script.name == name]:
         return next((script for script in versions if script.id in own), versions[0])
     description = ", ".join(sorted(set(words))) or "an unknown system"
     raise NoScriptForTarget(f"{reason or f'No shipped script supports {description}.'} Choose one with script_id.")

@@ -8,7 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.scripts.scripts import named, shipped_scripts
 from nanny_ops.control.scripts.signing import Signer, is_genuine
-from nanny_ops.control.scripts.store import signature_store as store
+from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.scripts.store.signature_store import Key
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
@@ -41,29 +41,29 @@ def adopt(tx: Tx, signer: Signer, now: datetime) -> None:
     A new key also signs the scripts that operators have added so far. Later ones are signed only when they are added,
     so that a restart never signs a row that was inserted into the database directly.
     """
-    key_pk = store.row_id(None, signer.key_id)
-    is_new = store.get_key(tx, key_pk) is None
+    key_pk = signature_store.row_id(None, signer.key_id)
+    is_new = signature_store.get_key(tx, key_pk) is None
     if is_new:
-        store.add_key(
+        signature_store.add_key(
             tx,
             Key(key_pk, signer.key_id, None, signer.public_key, OWN_NAME, is_control_plane=True, added_at=micros(now)),
         )
     own = {script_id: checksum for script_id, _, _, checksum in shipped_scripts()}
-    for script_id, checksum in store.unsigned(tx, key_pk):
+    for script_id, checksum in signature_store.unsigned(tx, key_pk):
         if is_new or own.get(script_id) == checksum:
-            store.add(tx, script_id, key_pk, signer.sign(script_message(script_id, checksum)), micros(now))
+            signature_store.add(tx, script_id, key_pk, signer.sign(script_message(script_id, checksum)), micros(now))
 
 
 def sign(tx: Tx, signer: Signer, script: Script, now: datetime) -> None:
     """Sign a script that was just added with the control plane's own key."""
     message = script_message(script.id, script.sha256)
-    store.add(tx, script.id, store.row_id(None, signer.key_id), signer.sign(message), micros(now))
+    signature_store.add(tx, script.id, signature_store.row_id(None, signer.key_id), signer.sign(message), micros(now))
 
 
 def of_script(tx: Tx, script_id: str, teams: Collection[str], own_key: str) -> ScriptSignatures:
     """Return the signatures of a script, the one by ``own_key`` first. Raises NotFound."""
     script = named(tx, script_id, teams)
-    found = [signature for signature in store.of_script(tx, script.id, teams) if not signature.retired]
+    found = [signature for signature in signature_store.of_script(tx, script.id, teams) if not signature.retired]
     if not found:
         raise NotFound(f"The script '{script_id}' has no signature by a valid key.")
     found.sort(key=lambda signature: (signature.key_id != own_key, not signature.is_control_plane))
@@ -76,7 +76,7 @@ def accept(tx: Tx, person: Person, script_id: str, offered: ScriptSignature, now
     """Store a signature made elsewhere; return False if it exists. Raises NotFound, Forbidden, ValidationFailed."""
     script = named(tx, script_id, person.teams)
     keys = signing(tx, person, offered, script_message(script.id, script.sha256))
-    added = [store.add(tx, script.id, key.id, offered.signature, micros(now), person.id) for key in keys]
+    added = [signature_store.add(tx, script.id, key.id, offered.signature, micros(now), person.id) for key in keys]
     if any(added):
         audit.note(tx, "script.sign", script.id, now, script.team_id or "", key=offered.key_id, sha256=script.sha256)
     return any(added)
@@ -96,15 +96,15 @@ def add_key(tx: Tx, person: Person, upload: SigningKeyUpload, now: datetime) -> 
     """Register a team's public key; return it and whether it is new. Raises Forbidden, ValidationFailed, Conflict."""
     team_id = person.granted_team("admin", "admin", upload.team_id)
     name = key_id(decode(upload.public_key, KEY_SIZE, "public_key"))
-    if store.get_key(tx, store.row_id(None, name)) is not None:
+    if signature_store.get_key(tx, signature_store.row_id(None, name)) is not None:
         raise Conflict("This is the control plane's own key.")
-    known = store.get_key(tx, store.row_id(team_id, name))
+    known = signature_store.get_key(tx, signature_store.row_id(team_id, name))
     if known is not None:
         return known, False
-    if store.count_keys(tx, team_id) >= MAX_KEYS // 2:  # the other half is the control plane's
+    if signature_store.count_keys(tx, team_id) >= MAX_KEYS // 2:  # the other half is the control plane's
         raise Conflict(f"A team has at most {MAX_KEYS // 2} signing keys, retired ones included.")
     key = Key(
-        id=store.row_id(team_id, name),
+        id=signature_store.row_id(team_id, name),
         key_id=name,
         team_id=team_id,
         public_key=upload.public_key,
@@ -113,7 +113,7 @@ def add_key(tx: Tx, person: Person, upload: SigningKeyUpload, now: datetime) -> 
         added_at=micros(now),
         added_by=person.id,
     )
-    store.add_key(tx, key)
+    signature_store.add_key(tx, key)
     audit.note(tx, "key.add", name, now, team_id, name=key.name)
     return key, True
 
@@ -125,7 +125,7 @@ def endorse(tx: Tx, person: Person, key_name: str, offered: Endorsement, now: da
     _check(verifiers[0], message, offered.signature)
     for key in keys:
         for by in verifiers:
-            store.add_endorsement(tx, key, by, offered.signature, micros(now))
+            signature_store.add_endorsement(tx, key, by, offered.signature, micros(now))
     audit.note(tx, "key.endorse", keys[0].key_id, now, keys[0].team_id or "", by=offered.key_id)
     return keys[0]
 
@@ -141,14 +141,14 @@ def retire(tx: Tx, person: Person, key_name: str, own_key: str, now: datetime) -
             raise Forbidden("Only an admin of the installation may retire a key of the control plane.")
         person.allow("admin")
         if key.retired_at is None:
-            store.retire_key(tx, key.id, micros(now))
+            signature_store.retire_key(tx, key.id, micros(now))
             audit.note(tx, "key.retire", key.key_id, now, key.team_id or "", name=key.name)
     return _known(tx, person, key_name)[0]
 
 
 def offered(tx: Tx, team_id: str) -> list[SigningKey]:
     """Return the signing keys that an agent of a team receives with its tokens."""
-    words = store.endorsements(tx, [team_id])
+    words = signature_store.endorsements(tx, [team_id])
     return [
         SigningKey(
             key_id=key.key_id,
@@ -157,14 +157,14 @@ def offered(tx: Tx, team_id: str) -> list[SigningKey]:
             retired=key.retired_at is not None,
             endorsements=[Endorsement(key_id=by, signature=text) for by, text in words.get(key.id, [])],
         )
-        for key in store.keys(tx, [team_id])
+        for key in signature_store.keys(tx, [team_id])
     ]
 
 
 def listed(tx: Tx, person: Person) -> list[SigningKeyEntry]:
     """Return all keys that a person may see."""
-    words = store.endorsements(tx, person.teams)
-    return [to_response(key, [by for by, _ in words.get(key.id, [])]) for key in store.keys(tx, person.teams)]
+    words = signature_store.endorsements(tx, person.teams)
+    return [to_response(key, [by for by, _ in words.get(key.id, [])]) for key in signature_store.keys(tx, person.teams)]
 
 
 def to_response(key: Key, endorsed_by: list[str]) -> SigningKeyEntry:
@@ -186,7 +186,7 @@ def _origin(key: Key) -> Origin:
 
 
 def _known(tx: Tx, person: Person, key_name: str) -> list[Key]:
-    keys = store.named(tx, key_name, person.teams)
+    keys = signature_store.named(tx, key_name, person.teams)
     if not keys:
         raise NotFound(f"There is no signing key '{key_name}'.")
     return keys

@@ -11,8 +11,8 @@ from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.support.computation import compute
 from nanny_ops.control.windows import calendar as window_calendar
-from nanny_ops.control.windows import occurrence, store
-from nanny_ops.control.windows import window_service as service
+from nanny_ops.control.windows import occurrence, window_service
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
 
@@ -57,7 +57,7 @@ async def create_window(body: Definition, person: AsPerson, control: Control, re
     """Create a window; needs the role operator."""
     new = await _read(control, person, body)
     created = await control.database.write(
-        lambda tx: service.create(tx, person, new.window, control.clock(), new.calendars)
+        lambda tx: window_service.create(tx, person, new.window, control.clock(), new.calendars)
     )
     response.headers["Location"] = f"/api/windows/{created.id}"
     return await get_window(created.id, person, control)
@@ -67,31 +67,31 @@ async def create_window(body: Definition, person: AsPerson, control: Control, re
 async def preview_new_window(body: Definition, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
     """Check a window without storing it, and show its next occurrences; needs the role operator."""
     found = await _read(control, person, body)
-    return await compute(person.id, lambda: service.preview(found, control.clock(), count))
+    return await compute(person.id, lambda: window_service.preview(found, control.clock(), count))
 
 
 @router.get("")
 async def list_windows(person: AsPerson, control: Control, paging: Paging, name: Named = "") -> Listed[Window]:
     """List windows by name."""
     found, total = await control.database.read(
-        lambda tx: service.load_page(tx, person, paging.limit, paging.offset, name)
+        lambda tx: window_service.load_page(tx, person, paging.limit, paging.offset, name)
     )
-    shown = await compute(person.id, lambda: [service.to_response(*loaded, control.clock()) for loaded in found])
+    shown = await compute(person.id, lambda: [window_service.to_response(*loaded, control.clock()) for loaded in found])
     return paging.of(shown, total)
 
 
 @router.get("/{window_id}", responses=MISSING)
 async def get_window(window_id: Key, person: AsPerson, control: Control) -> Window:
     """Show a window with its open and its next occurrence."""
-    loaded = await control.database.read(lambda tx: service.load(tx, person, window_id))
-    return await compute(person.id, lambda: service.to_response(*loaded, control.clock()))
+    loaded = await control.database.read(lambda tx: window_service.load(tx, person, window_id))
+    return await compute(person.id, lambda: window_service.to_response(*loaded, control.clock()))
 
 
 @router.get("/{window_id}/preview", responses=MISSING)
 async def preview_window(window_id: Key, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
     """Show the next occurrences in local time and UTC, with the reason for each that is suppressed."""
-    _, found = await control.database.read(lambda tx: service.load(tx, person, window_id))
-    return await compute(person.id, lambda: service.preview(found, control.clock(), count))
+    _, found = await control.database.read(lambda tx: window_service.load(tx, person, window_id))
+    return await compute(person.id, lambda: window_service.preview(found, control.clock(), count))
 
 
 @router.put("/{window_id}", responses=REFUSED)
@@ -99,7 +99,7 @@ async def replace_window(window_id: Key, body: Definition, person: AsPerson, con
     """Replace the whole definition of a window, with effect on an open occurrence; needs the role operator."""
     new = await _read(control, person, body, window_id)
     changed = await control.database.write(
-        lambda tx: service.change(tx, person, window_id, new.window, control.clock(), new.calendars)
+        lambda tx: window_service.change(tx, person, window_id, new.window, control.clock(), new.calendars)
     )
     return await get_window(changed.id, person, control)
 
@@ -107,7 +107,7 @@ async def replace_window(window_id: Key, body: Definition, person: AsPerson, con
 @router.delete("/{window_id}", status_code=204, responses=REFUSED)
 async def delete_window(window_id: Key, person: AsPerson, control: Control) -> None:
     """Delete a window that no schedule uses; needs the role operator."""
-    await control.database.write(lambda tx: service.remove(tx, person, window_id, control.clock()))
+    await control.database.write(lambda tx: window_service.remove(tx, person, window_id, control.clock()))
 
 
 async def _read(control: State, person: Person, body: WindowRequest, key: str = "") -> Occurrences:
@@ -115,7 +115,9 @@ async def _read(control: State, person: Person, body: WindowRequest, key: str = 
     now, stored = control.clock(), []
     if key:
         stored = await control.database.read(
-            lambda tx: store.calendars(tx, service.WINDOWS.get_to_change(tx, person, key, body.team_id), content=True)
+            lambda tx: window_store.calendars(
+                tx, window_service.WINDOWS.get_to_change(tx, person, key, body.team_id), content=True
+            )
         )
     else:
         person.team_for("operator", "patch", body.team_id)

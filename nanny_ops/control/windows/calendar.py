@@ -13,8 +13,8 @@ from functools import partial
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.support import outbound
-from nanny_ops.control.windows import calendar_url, local_time, store
-from nanny_ops.control.windows import window_service as windows
+from nanny_ops.control.windows import calendar_url, local_time, window_service
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.store import START, Calendar
 from nanny_ops.errors import NannyError, ValidationFailed
 from nanny_ops.machine.run import run
@@ -54,10 +54,10 @@ async def read_all(
 async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> None:
     """Read each calendar again that is due; one that cannot be read keeps its events."""
     await database.write(calendar_url.seal_stored)  # after an upgrade all are due
-    while old := await database.read(lambda tx: store.stale_calendar(tx, micros(clock()))):
-        if window := await database.read(partial(store.get, key=old.window_id)):
+    while old := await database.read(lambda tx: window_store.stale_calendar(tx, micros(clock()))):
+        if window := await database.read(partial(window_store.get, key=old.window_id)):
             new = await _refresh(database, old, window.request["time_zone"], clock())
-            await database.write(partial(windows.update_calendar, window=window, old=old, new=new, now=clock()))
+            await database.write(partial(window_service.update_calendar, window=window, old=old, new=new, now=clock()))
 
 
 async def _refresh(database: Database, old: Calendar, time_zone: str, now: datetime) -> Calendar:

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.support import outbound, secret_box
-from nanny_ops.control.windows import store
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.store import Calendar
 from nanny_ops.errors import Conflict
 
@@ -31,5 +31,5 @@ def unseal(tx: Tx, calendar: Calendar) -> str:
 
 def seal_stored(tx: Tx) -> None:
     """Encrypt the URLs that earlier releases stored in clear; a migration cannot, since it has no key."""
-    for old in store.unsealed_calendars(tx):
-        store.swap_calendar(tx, old, seal(tx, old.window_id, old))
+    for old in window_store.unsealed_calendars(tx):
+        window_store.swap_calendar(tx, old, seal(tx, old.window_id, old))

@@ -10,8 +10,8 @@ from typing import Any, Generic, TypeVar
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import TEAM_HEADER, Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.orders import parent as parent_order
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.orders import parent
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows.store import Window
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
@@ -67,16 +67,16 @@ class Definitions(Generic[T]):
 
     def emit(self, tx: Tx, item: T, event: str, now: datetime, **detail: Any) -> None:
         """Log an event of the fleet."""
-        change_event = change.Change(
+        change_event = fleet_events.Change(
             f"{self.noun}.{event}", f"{self.noun}/{item.id}", item.id, item.name, detail=detail
         )
-        change.emit(tx, change.Place(item.team_id, "", None, ""), [change_event], micros(now))
+        fleet_events.emit(tx, fleet_events.Place(item.team_id, "", None, ""), [change_event], micros(now))
 
 
 def lock(tx: Tx, team_id: str) -> None:
     """Lock a team's windows, schedules and rollouts against other control planes until the commit."""
     if not tx.only_reads:
-        parent_order.lock(tx, team_id)
+        parent.lock(tx, team_id)
 
 
 def revision() -> int:

@@ -11,7 +11,8 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.windows import blackout, local_time, store
+from nanny_ops.control.windows import blackout, local_time
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.blackout import Blackout, BlackoutCalendar
 from nanny_ops.control.windows.calendar_event_rule import CalendarEventRule, is_calendar_event
 from nanny_ops.control.windows.store import START, Calendar
@@ -178,10 +179,10 @@ def load(tx: Tx, window_id: str) -> Occurrences:
     """Return the occurrences of a stored window. Raises NotFound."""
 
     def read() -> Occurrences:
-        window = store.get(tx, window_id)
+        window = window_store.get(tx, window_id)
         if window is None:
             raise NotFound("The window was deleted.")
-        return Occurrences(msgspec.convert(window.request, WindowRequest), store.calendars(tx, window))
+        return Occurrences(msgspec.convert(window.request, WindowRequest), window_store.calendars(tx, window))
 
     return tx.found(("window", window_id), read)
 

@@ -8,10 +8,10 @@ from itertools import islice
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.schedules import conflict as schedule_conflict
-from nanny_ops.control.schedules.store import schedule_store as schedules
-from nanny_ops.control.windows import calendar_url, definition, occurrence, store
-from nanny_ops.control.windows import warning as window_warning
+from nanny_ops.control.schedules import conflict
+from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.windows import calendar_url, definition, occurrence, warning
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.control.windows.store import Calendar, Window
 from nanny_ops.errors import Conflict, NotFound
@@ -19,7 +19,7 @@ from nanny_ops.protocol import window as wire
 from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.window import WindowPreview, WindowRequest
 
-WINDOWS = definition.Definitions("window", store.find)
+WINDOWS = definition.Definitions("window", window_store.find)
 Loaded = tuple[Window, Occurrences]
 
 
@@ -46,7 +46,7 @@ def check(tx: Tx, team_id: str, old: Window | None, new: Occurrences, now: datet
     """Raise Conflict if the name is taken, or if schedules of the window would collide with others."""
     WINDOWS.check_name(tx, team_id, new.window.name, new.window.description, old)
     if old is not None:
-        schedule_conflict.check_window(tx, old, new, now)
+        conflict.check_window(tx, old, new, now)
 
 
 def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calendars: Sequence[Calendar] = ()) -> Window:
@@ -56,8 +56,8 @@ def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calend
     WINDOWS.check_name(tx, team_id, request.name, request.description, None)
     body, at = asdict(replace(request, team_id=team_id)), micros(now)
     window = Window(f"window-{uuid.uuid4()}", team_id, request.name, body, definition.revision(), person.id, at, at)
-    store.add(tx, window)
-    store.put_calendars(tx, window.id, [calendar_url.seal(tx, window.id, item) for item in calendars])
+    window_store.add(tx, window)
+    window_store.put_calendars(tx, window.id, [calendar_url.seal(tx, window.id, item) for item in calendars])
     WINDOWS.log(tx, window, "create", "created", now)
     return window
 
@@ -68,13 +68,13 @@ def change(
     """Replace the definition of a window; its schedules follow. Raises Forbidden, NotFound, Conflict."""
     old = WINDOWS.get_to_change(tx, person, key, request.team_id)
     check(tx, old.team_id, old, Occurrences(request, calendars), now)
-    store.put_calendars(tx, old.id, [calendar_url.seal(tx, old.id, item) for item in calendars])
-    schedules.make_due(tx, old.id, micros(now))
+    window_store.put_calendars(tx, old.id, [calendar_url.seal(tx, old.id, item) for item in calendars])
+    schedule_store.make_due(tx, old.id, micros(now))
     body = asdict(replace(request, team_id=old.team_id))
     if body == old.request:
         return old
     new = replace(old, name=request.name, request=body, revision=definition.revision(), updated_at=micros(now))
-    store.change(tx, old.id, name=new.name, request=body, revision=new.revision, updated_at=new.updated_at)
+    window_store.change(tx, old.id, name=new.name, request=body, revision=new.revision, updated_at=new.updated_at)
     WINDOWS.log(tx, new, "change", "changed", now, fields=definition.changed_fields(old.request, body))
     return new
 
@@ -82,21 +82,21 @@ def change(
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
     """Delete a window that no schedule uses. Raises Forbidden, NotFound, Conflict."""
     window = WINDOWS.get_to_change(tx, person, key)
-    if users := schedules.filter_by(tx, window_id=window.id):
+    if users := schedule_store.filter_by(tx, window_id=window.id):
         raise Conflict(
             f"The schedule '{users[0].name}' uses the window '{window.name}'; remove it or give it another window."
         )
-    store.remove(tx, window.id)
+    window_store.remove(tx, window.id)
     WINDOWS.log(tx, window, "delete", "deleted", now)
 
 
 def update_calendar(tx: Tx, window: Window, old: Calendar, new: Calendar, now: datetime) -> None:
     """Store a calendar that was read again, and report the first failure of a series."""
     definition.lock(tx, window.team_id)
-    if not store.swap_calendar(tx, old, new):
+    if not window_store.swap_calendar(tx, old, new):
         return
     if (new.events, new.known_until) != (old.events, old.known_until):
-        schedules.make_due(tx, window.id, micros(now))
+        schedule_store.make_due(tx, window.id, micros(now))
     if new.error and not old.error:
         WINDOWS.emit(tx, window, "calendar_failed", now, reason=_warning(new))
 
@@ -119,7 +119,7 @@ def page(tx: Tx, person: Person, limit: int, offset: int, name: str, now: dateti
 
 def load_page(tx: Tx, person: Person, limit: int, offset: int, name: str) -> tuple[list[Loaded], int]:
     """Return the same page before its occurrences are computed, which needs no transaction."""
-    found, total = store.page(tx, person.teams, limit, offset, name)
+    found, total = window_store.page(tx, person.teams, limit, offset, name)
     return [(window, occurrence.load(tx, window.id)) for window in found], total
 
 
@@ -146,7 +146,7 @@ def to_response(window: Window, occurrences: Occurrences, now: datetime) -> wire
 
 def _warnings(occurrences: Occurrences, now: datetime) -> list[str]:
     unread = [_warning(calendar) for calendar in occurrences.calendars if calendar.error]
-    return unread + window_warning.find(occurrences, now)
+    return unread + warning.find(occurrences, now)
 
 
 def _warning(calendar: Calendar) -> str:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
@@ -22,7 +22,7 @@ FAILS = {"ignore_errors": True}
 def host(server: Server, enrol: Callable[..., Agent]) -> dict[str, Any]:
     """Return the options that select a new host."""
     agent = enrol(platform="debian")
-    server.in_store(lambda tx: agents.change(tx, agent.id, features=list(ANNOUNCED)))
+    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
     return {"select": {"agents": [agent.id]}, "team": "default"}
 
 

@@ -18,7 +18,7 @@ from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
 
 from nanny_ops.control.accounts import users
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import memberships
@@ -153,7 +153,7 @@ def _people(tx: Tx) -> None:
     stranger = users.add(tx, email(STRANGER), "operator", hashed, now())
     tx.connection.execute(team_table.insert().values(id="team-other", name="other", created_at=micros(now())))
     tx.connection.execute(memberships.delete().where(memberships.c.user_id == stranger.id))
-    teams.join(tx, stranger.id, "team-other", "operator")
+    team_store.join(tx, stranger.id, "team-other", "operator")
 
 
 def email(role: str) -> str:

@@ -8,8 +8,8 @@ from typing import Any
 
 import httpx
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.schedules.store import offline_schedule_store as offline_orders
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.schedules.store import offline_schedule_store
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.control.conftest import START, Server, enrol_by
@@ -62,7 +62,7 @@ def make(server: Server, team_id: str, person: httpx.Client, admin: httpx.Client
 
 def _orders(server: Server, team_id: str, person: httpx.Client) -> dict[str, str]:
     node = enrol_by(server, person, f"node-{team_id}", platform="debian", platform_family="debian")
-    server.in_store(lambda tx: agents.change(tx, node.id, features=list(ANNOUNCED)))
+    server.in_store(lambda tx: agent_store.change(tx, node.id, features=list(ANNOUNCED)))
     chosen = {"policy": POLICY, "all": False, "select": {"agents": [node.id]}}
     closed = {**WINDOW, "cron": f"0 {(now().hour + 12) % 24} * * *"}
     ids = {
@@ -74,7 +74,7 @@ def _orders(server: Server, team_id: str, person: httpx.Client) -> dict[str, str
     }
     with contextlib.closing(node.client):
         node.client.post("/api/agent-schedule", json={"version": ""}).raise_for_status()
-    ids["offline_id"] = server.in_store(lambda tx: offline_orders.filter_by(tx, agent_id=node.id))[0].id
+    ids["offline_id"] = server.in_store(lambda tx: offline_schedule_store.filter_by(tx, agent_id=node.id))[0].id
     deadline, query = time.monotonic() + START, {"agent_id": node.id, "kind": "drain"}
     while not (drains := person.get("/api/orders", params=query).raise_for_status().json()["items"]):
         assert time.monotonic() < deadline, "the maintenance ordered no drain"

@@ -9,7 +9,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.legacy.order import file_name
 from nanny_ops.protocol import signature
 from nanny_ops.protocol.clock import now, stamp
@@ -75,9 +75,7 @@ class Site:
 
     def user(self, role: str = "viewer", team: str = TEAM) -> str:
         email = f"{self.name() if team == TEAM else 'theirs'}@example.com"
-        return self.plane.control.database.write_now(
-            lambda tx: people.add(tx, email, role, "!", now(), team_id=team)
-        ).id
+        return self.plane.control.database.write_now(lambda tx: users.add(tx, email, role, "!", now(), team_id=team)).id
 
     def session(self, user_id: str) -> str:
         return self.plane.control.sessions.keyring.access_token(user_id, "user", now())

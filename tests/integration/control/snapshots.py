@@ -1,10 +1,10 @@
 """A snapshot and an order to remove it, written as agents and people would have."""
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import snapshot_store as snapshots
+from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.clock import micros, now
 from tests.integration.control.conftest import Server
 
@@ -17,14 +17,14 @@ def make(server: Server, team_id: str, agent_id: str) -> dict[str, str]:
         name="nanny-1", agent_id=agent_id, state="kept", state_at=at, created_at=at,
     )  # fmt: skip
     named = [{"name": "nanny-1", "operation_id": "patch-1"}]
-    order = Operation(
+    order = StoredOrder(
         f"prune-of-{agent_id}"[:64], team_id, agent_id, "prune", "pending", "lxc:100",
         {"snapshots": named, "timeout_seconds": 60, "name": "web"}, "user", at, at, at + 86_400 * 1_000_000, vmid=100,
     )  # fmt: skip
 
     def write(tx: Tx) -> None:
-        snapshots.put(tx, row, known=False)
-        operations.add(tx, order)
+        snapshot_store.put(tx, row, known=False)
+        order_store.add(tx, order)
 
     server.in_store(write)
     return {"snapshot_id": row.id, "prune_id": order.id}

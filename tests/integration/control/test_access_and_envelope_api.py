@@ -9,7 +9,7 @@ from sqlalchemy.exc import OperationalError, ProgrammingError
 from structlog.testing import capture_logs
 
 from nanny_ops.cli.operator.server.serve import refuse_open_bind
-from nanny_ops.control.chat import threads as thread
+from nanny_ops.control.chat import threads
 from nanny_ops.errors import SettingsError
 from tests.integration.control.conftest import PASSWORD, email
 from tests.served_app import (
@@ -197,7 +197,7 @@ def test_faults_have_their_codes_and_reveal_nothing(
     def fail(*_: object) -> None:
         raise fault
 
-    monkeypatch.setattr(thread, "get", fail)
+    monkeypatch.setattr(threads, "get", fail)
     with capture_logs():  # drawing the traceback would take most of this file's time
         answer = plane.http.get("/api/threads/any", headers=plane.account().headers | {"Connection": "close"})
     assert (refusal(answer), answer.headers["x-api-version"]) == (expected, "2.0.0")

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import httpx
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.clock import micros, parse_stamp
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.guide import METRICS, NODE
@@ -41,7 +41,7 @@ def test_health_follows_silence(
 ) -> None:
     agent = enrol(**FIELDS)
     heard = micros(datetime.now(UTC) - timedelta(seconds=silence))
-    server.in_store(lambda tx: agents.change(tx, agent.id, last_seen=heard))
+    server.in_store(lambda tx: agent_store.change(tx, agent.id, last_seen=heard))
     assert viewer.get(f"/api/agent/{agent.id}").json()["health_status"] == health
 
 

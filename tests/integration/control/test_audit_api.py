@@ -10,7 +10,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli.operator.accounts import audit as cli
+from nanny_ops.cli.operator.accounts import audit
 from nanny_ops.errors import Forbidden, SettingsError
 from tests.integration.control.conftest import PASSWORD, Server, email, enrol_by, make_server, sign_in
 from tests.integration.control.listener import deliver, order
@@ -115,16 +115,16 @@ def test_a_bad_instant_is_named(admin: httpx.Client) -> None:
 
 
 def verify(server: Server, *words: str) -> Result:
-    return CliRunner().invoke(cli.app, ["verify", *words], env={"NANNY_DATA_DIR": str(server.data_dir)})
+    return CliRunner().invoke(audit.app, ["verify", *words], env={"NANNY_DATA_DIR": str(server.data_dir)})
 
 
 def test_it_is_listed_exported_and_verified_from_the_command_line(audited: Server, admin: httpx.Client) -> None:
     token = admin.headers["Authorization"].removeprefix("Bearer ")
     runner, env = CliRunner(), {"NANNY_URL": audited.url, "NANNY_TOKEN": token}
-    listed = runner.invoke(cli.app, ["list", "--action", "user.add", "--json"], env=env)
+    listed = runner.invoke(audit.app, ["list", "--action", "user.add", "--json"], env=env)
     assert {one["kind"] for one in json.loads(listed.stdout)} == {"system"}
-    assert "user.add" in runner.invoke(cli.app, ["list"], env=env).stdout
-    exported = [json.loads(line) for line in runner.invoke(cli.app, ["export"], env=env).stdout.splitlines()]
+    assert "user.add" in runner.invoke(audit.app, ["list"], env=env).stdout
+    exported = [json.loads(line) for line in runner.invoke(audit.app, ["export"], env=env).stdout.splitlines()]
     assert [one["seq"] for one in exported] == list(range(1, len(exported) + 1))
     assert [one["prev"] for one in exported[1:]] == [one["hash"] for one in exported[:-1]]
     held = verify(audited, "--contains", exported[-1]["hash"])
@@ -135,11 +135,11 @@ def test_it_is_listed_exported_and_verified_from_the_command_line(audited: Serve
 def test_a_refused_export_is_a_named_error(audited: Server) -> None:
     answer = httpx.post(f"{audited.url}/api/auth/login", json={"email": email("viewer"), "password": PASSWORD})
     env = {"NANNY_URL": audited.url, "NANNY_TOKEN": answer.json()["access_token"]}
-    assert isinstance(CliRunner().invoke(cli.app, ["export"], env=env).exception, Forbidden)
+    assert isinstance(CliRunner().invoke(audit.app, ["export"], env=env).exception, Forbidden)
 
 
 def test_there_must_be_a_database_to_verify(tmp_path: Path) -> None:
-    done = CliRunner().invoke(cli.app, ["verify"], env={"NANNY_DATA_DIR": str(tmp_path / "none")})
+    done = CliRunner().invoke(audit.app, ["verify"], env={"NANNY_DATA_DIR": str(tmp_path / "none")})
     assert isinstance(done.exception, SettingsError)
     assert not (tmp_path / "none").exists()
 

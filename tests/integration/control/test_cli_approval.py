@@ -6,7 +6,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli.operator.agents import agent
+from nanny_ops.cli.operator.agents import agent as agents
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from tests.integration.control.conftest import Server
 
@@ -17,7 +17,7 @@ Call = Callable[..., Result]
 def call(server: Server, operator: httpx.Client) -> Call:
     token = operator.headers["authorization"].removeprefix("Bearer ")
     env = {"NANNY_URL": server.url, "NANNY_TOKEN": token}
-    return lambda *words, stdin="": CliRunner().invoke(agent.app, list(words), input=stdin, env=env)
+    return lambda *words, stdin="": CliRunner().invoke(agents.app, list(words), input=stdin, env=env)
 
 
 def start(anonymous: httpx.Client) -> tuple[str, Callable[[], httpx.Response]]:

@@ -12,7 +12,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator.accounts import login, user
-from nanny_ops.cli.operator.agents import agent
+from nanny_ops.cli.operator.agents import agent as agents
 from nanny_ops.cli.operator.fleet import proxmox
 from nanny_ops.cli.operator.patching import patch
 from nanny_ops.cli.operator.scripts import script
@@ -81,12 +81,12 @@ def test_who_is_no_admin_changes_their_own_password(server: Server, admin: httpx
 
 def test_agents_are_found_by_id_and_by_host_name(call: Call, enrol: Enrol) -> None:
     one, twin = enrol("twin"), enrol("twin")
-    assert {one.id, twin.id} <= set(ids(call(agent.app, "list", "--json")))
-    assert one.id in call(agent.app, "list").stdout
-    assert isinstance(error(call(agent.app, "show", "twin")), Conflict)
-    assert isinstance(error(call(agent.app, "show", "nobody")), NotFound)
-    assert call(agent.app, "revoke", twin.id).exit_code == 0
-    assert json.loads(call(agent.app, "show", "twin", "--json").stdout)["agent_id"] == one.id
+    assert {one.id, twin.id} <= set(ids(call(agents.app, "list", "--json")))
+    assert one.id in call(agents.app, "list").stdout
+    assert isinstance(error(call(agents.app, "show", "twin")), Conflict)
+    assert isinstance(error(call(agents.app, "show", "nobody")), NotFound)
+    assert call(agents.app, "revoke", twin.id).exit_code == 0
+    assert json.loads(call(agents.app, "show", "twin", "--json").stdout)["agent_id"] == one.id
     assert twin.client.get(f"/api/agent/{twin.id}").status_code == 403
 
 

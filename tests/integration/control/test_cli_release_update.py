@@ -3,7 +3,9 @@
 import json
 import uuid
 
-from nanny_ops.cli.operator.agents import agent, release, update
+from nanny_ops.cli.operator.agents import agent as agents
+from nanny_ops.cli.operator.agents import release
+from nanny_ops.cli.operator.agents import update as updates
 from nanny_ops.errors import SettingsError
 from tests.fakes.release import archive
 from tests.integration.control.test_cli_signing_key import call
@@ -21,10 +23,10 @@ def test_a_release_is_added_ordered_and_cancelled(server, operator, enrol, tmp_p
     assert version in run(release, "list")
     assert json.loads(run(release, "show", release_id[:-2], "--json"))["size"] == file.stat().st_size
 
-    order = run(agent, "update", agent_id, "--release", release_id)
-    assert [row["id"] for row in json.loads(run(update, "list", "--agent", agent_id, "--json"))] == [order]
-    assert version in run(update, "show", order)
-    assert run(update, "cancel", order) == f"{order} is cancelled."
+    order = run(agents, "update", agent_id, "--release", release_id)
+    assert [row["id"] for row in json.loads(run(updates, "list", "--agent", agent_id, "--json"))] == [order]
+    assert version in run(updates, "show", order)
+    assert run(updates, "cancel", order) == f"{order} is cancelled."
 
 
 def test_a_missing_archive_is_named(server, operator, tmp_path):

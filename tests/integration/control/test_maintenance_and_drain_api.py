@@ -6,14 +6,14 @@ import httpx
 
 from nanny_ops.client import Client
 from nanny_ops.client.maintenance import PATH
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.control.conftest import Agent, Server
 
 
 def node_agent(server: Server, enrol: Callable[..., Agent], name: str) -> Agent:
     agent = enrol(name, platform="debian")
-    server.in_store(lambda tx: agents.change(tx, agent.id, features=list(ANNOUNCED)))
+    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
     return agent
 
 

@@ -6,7 +6,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from nanny_ops.control.playbooks import process_tree, supervisor
+from nanny_ops.control.playbooks import process_tree
+from nanny_ops.control.playbooks import supervisor as playbook_supervisor
 from nanny_ops.control.playbooks.folder import Folder, Order
 from nanny_ops.protocol.playbook_run import RunOutcome
 
@@ -37,7 +38,7 @@ def test_a_unit_that_forbids_priorities_forbids_no_run() -> None:
         asked.append(more)
         raise PermissionError(1, "Operation not permitted")
 
-    supervisor.lower_priority(forbidden)
+    playbook_supervisor.lower_priority(forbidden)
     assert asked == [5]
 
 
@@ -52,7 +53,7 @@ def test_a_run_is_bounded_and_ends_with_its_keeper(tmp_path: Path) -> None:
     folder.prepare(order, {"all": {}}, {"where": str(where)})
     os.environ["NANNY_TEST_SECRET"] = "s3cret"
     try:
-        supervisor.launch(folder)
+        playbook_supervisor.launch(folder)
     finally:
         del os.environ["NANNY_TEST_SECRET"]
     until(where.exists)
@@ -65,7 +66,7 @@ def test_a_run_is_bounded_and_ends_with_its_keeper(tmp_path: Path) -> None:
         assert b"s3cret" not in Path(f"/proc/{pid}/environ").read_bytes()
         assert str(where).encode() not in Path(f"/proc/{pid}/cmdline").read_bytes() or pid == int(task.name)
     assert folder.is_supervised()
-    supervisor.launch(folder)  # the second finds that the run is kept
+    playbook_supervisor.launch(folder)  # the second finds that the run is kept
     [first] = [pid for pid in mine if b"playbooks.supervisor" in Path(f"/proc/{pid}/cmdline").read_bytes()]
     os.kill(first, signal.SIGTERM)
     until(lambda: not folder.is_supervised())
@@ -74,7 +75,7 @@ def test_a_run_is_bounded_and_ends_with_its_keeper(tmp_path: Path) -> None:
     assert ending.outcome == RunOutcome.UNKNOWN
     assert "terminated from outside" in ending.reason
     until(lambda: not process_tree.marked(order.run_id))
-    supervisor.launch(folder)  # nor does it begin twice
+    playbook_supervisor.launch(folder)  # nor does it begin twice
     until(lambda: not process_tree.marked(order.run_id))
     assert folder.read_result() == ending
     assert len(folder.events.read_text().splitlines()) == 2, "a play and a task, once"

@@ -11,21 +11,17 @@ from typing import Any, TypeVar
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.fleet.store.storage_store import Storage
-from nanny_ops.control.orders import breaker, relocation
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import breaker, leases, lifecycle, relocation
 from nanny_ops.control.orders.breaker import Pause
 from nanny_ops.control.orders.capacity import Bounds
-from nanny_ops.control.orders.store import order_store as rows
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import batches
-from nanny_ops.control.patching import hold_admin as exceptions
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import batches, hold_admin
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.batch_store import add as add_batch
 from nanny_ops.errors import NannyError
@@ -59,11 +55,11 @@ class Planes:
         vmid = int(target.partition(":")[2]) if ":" in target else None
         asked = {**made.request, **more.pop("request", {})}
         row = replace(made, target=target, vmid=vmid, request=asked, expires_at=micros(NOW + timedelta(days=9)), **more)
-        self.one.write_now(lambda tx: operations.create(tx, row))
+        self.one.write_now(lambda tx: lifecycle.create(tx, row))
         return row.id
 
-    def row(self, key: str) -> Operation:
-        found = self.one.read_now(lambda tx: rows.find(tx, key))
+    def row(self, key: str) -> StoredOrder:
+        found = self.one.read_now(lambda tx: order_store.find(tx, key))
         assert found is not None
         return found
 
@@ -91,7 +87,7 @@ def address(postgres_url: str) -> str:
 def planes(address: str) -> Iterator[Planes]:
     made = Planes(emptied(address))
     schema.upgrade(made.one)
-    made.one.write_now(lambda tx: teams.ensure_default(tx, micros(NOW)))
+    made.one.write_now(lambda tx: team_store.ensure_default(tx, micros(NOW)))
     batch_site.build(made.one, NOW)
     yield made
     for one in made.both:
@@ -103,7 +99,7 @@ def asks(key: str, bounds: Bounds, agent: HostAgent = A1, claim: str = "", now: 
     ack = Ack(state="running", claim=claim or f"claim-{key}", amends=True)
 
     def work(tx: Tx) -> bool:
-        reply = lease.acknowledge(tx, agent, key, ack, now, bounds)
+        reply = leases.acknowledge(tx, agent, key, ack, now, bounds)
         return reply.answer is not None and reply.answer.proceed
 
     return work
@@ -111,10 +107,10 @@ def asks(key: str, bounds: Bounds, agent: HostAgent = A1, claim: str = "", now: 
 
 def ends(planes: Planes, key: str, outcome: Outcome = Outcome.OK) -> Callable[[Tx], None]:
     def work(tx: Tx) -> None:
-        row = rows.find(tx, key)
+        row = order_store.find(tx, key)
         assert row is not None
         to = Status.COMPLETED if outcome is Outcome.OK else Status.FAILED
-        lease.release(tx, operations.move(tx, row, to, NOW, outcome=outcome.value), NOW)
+        leases.release(tx, lifecycle.move(tx, row, to, NOW, outcome=outcome.value), NOW)
 
     return work
 
@@ -175,7 +171,7 @@ def test_all_failures_count_and_one_order_is_tried_after_the_rest(planes: Planes
     keys = [planes.place(f"lxc:{500 + number}") for number in range(6)]
     planes.at_once(*(asks(key, wide) for key in keys))
     planes.at_once(*(ends(planes, key, Outcome.AGENT_ERROR) for key in keys))
-    found = planes.one.read_now(lambda tx: breaker.store.get(tx, A1.id))
+    found = planes.one.read_now(lambda tx: breaker.breaker_store.get(tx, A1.id))
     assert found is not None
     assert found.failures == len(keys)
     told = planes.at_once(*(lambda tx: len(breaker.sweep(tx, Pause(3), NOW)) for _ in range(4)))
@@ -187,12 +183,12 @@ def test_all_failures_count_and_one_order_is_tried_after_the_rest(planes: Planes
 
 def test_a_guest_that_moves_takes_its_order_along_or_leaves_it_where_it_began(planes: Planes) -> None:
     def move(tx: Tx) -> bool:
-        inventory.mark_guests(tx, ["guest-100"], node="pve2")
+        inventory_store.mark_guests(tx, ["guest-100"], node="pve2")
         return bool(relocation.sweep(tx, NOW))
 
     homes = set()
     for _ in range(ROUNDS):
-        planes.one.write_now(lambda tx: inventory.mark_guests(tx, ["guest-100"], node="pve1"))
+        planes.one.write_now(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], node="pve1"))
         key = planes.place("lxc:100")
         granted, _ = planes.at_once(asks(key, Bounds()), move)
         planes.one.write_now(lambda tx: relocation.sweep(tx, NOW))
@@ -200,7 +196,7 @@ def test_a_guest_that_moves_takes_its_order_along_or_leaves_it_where_it_began(pl
         began = granted is True
         assert (row.agent_id, row.status) == (("a1", "running") if began else ("a2", "pending")), granted
         homes.add(row.agent_id)
-        planes.one.write_now(lambda tx, row=row: lease.release(tx, operations.cancel(tx, row, "r", NOW), NOW))
+        planes.one.write_now(lambda tx, row=row: leases.release(tx, lifecycle.cancel(tx, row, "r", NOW), NOW))
     assert homes <= {"a1", "a2"}
 
 
@@ -210,7 +206,7 @@ def test_an_exception_reaches_an_order_or_is_told_that_it_came_too_late(planes: 
         asked = ExceptionRequest(package=package, reason="r")
 
         def hold(tx: Tx, asked: ExceptionRequest = asked) -> bool:
-            reach = exceptions.reach(tx, exceptions.add(tx, PERSON, asked, NOW)[0], NOW)
+            reach = hold_admin.reach(tx, hold_admin.add(tx, PERSON, asked, NOW)[0], NOW)
             return any(one.operation_id == key for one in reach.running)  # noqa: B023
 
         _, late = planes.at_once(asks(key, Bounds(99, 99, 99)), hold)
@@ -226,9 +222,9 @@ def test_a_batch_that_is_cancelled_leaves_the_end_of_its_orders_true(planes: Pla
         planes.one.write_now(asks(key, Bounds(99, 99, 99)))
 
         def finish(tx: Tx, key: str = key) -> bool:
-            row = rows.of_agent(tx, key, A1.id)
+            row = order_store.of_agent(tx, key, A1.id)
             assert row is not None
-            lease.release(tx, operations.move(tx, row, Status.COMPLETED, NOW, outcome="ok"), NOW)
+            leases.release(tx, lifecycle.move(tx, row, Status.COMPLETED, NOW, outcome="ok"), NOW)
             return True
 
         planes.at_once(finish, lambda tx, batch=batch: bool(batches.withdraw(tx, PERSON, batch.id, NOW)))
@@ -244,4 +240,4 @@ def _shared_storage(planes: Planes, homes: dict[int, HostAgent]) -> None:
     body = {"rootfs": "shared:vm-disk-0,size=8G", "node": "pve1"}
     guests = [batch_site.guest(200 + n, "ct", agent.hostname, 1, body=body) for n, agent in homes.items()]
     seen = Storage("s", TEAM, "c1", "c1", "pve1", "shared", "zfspool", "available", True, "rootdir", 0, 1, "a1", 0, 0)
-    planes.one.write_now(lambda tx: (inventory.add_guests(tx, guests), storage.put(tx, [seen], [])))
+    planes.one.write_now(lambda tx: (inventory_store.add_guests(tx, guests), storage_store.put(tx, [seen], [])))

@@ -10,9 +10,9 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.agents import agent as agent_command
+from nanny_ops.cli.operator.agents import agent as agents
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.clock import micros, now
 from nanny_ops.protocol.realtime import HEARTBEAT
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, enrol_by, make_server, sign_in
@@ -202,7 +202,7 @@ def test_an_id_is_the_place_in_the_log(server: Server, enrol: Enrol, operator: h
     with listening(server, agent) as stream:
         order(operator, agent)
         event = stream.next()
-    logged = server.in_store(lambda tx: events.after(tx, 0, 100_000, subject=agent.id))
+    logged = server.in_store(lambda tx: event_store.after(tx, 0, 100_000, subject=agent.id))
     assert [str(one.seq) for one in logged] == [event.id]
 
 
@@ -214,7 +214,7 @@ def test_past_retention_there_is_one_notice_and_what_is_open(
     with listening(server, agent) as stream:
         still_open = [order(operator, agent)["id"] for _ in range(2)]
         last = stream.next().id
-    server.in_store(lambda tx: events.delete_old(tx, micros(now()) + 1))
+    server.in_store(lambda tx: event_store.delete_old(tx, micros(now()) + 1))
     still_open.append(order(operator, agent)["id"])
     with listening(server, agent, last_id=last) as stream:
         gap, *told = [stream.next() for _ in range(4)]
@@ -236,7 +236,7 @@ def test_past_retention_there_is_one_notice_and_what_is_open(
 def test_a_gap_with_nothing_open_is_one_notice(server: Server, enrol: Enrol, operator: httpx.Client) -> None:
     agent, other = enrol(platform="debian"), enrol(platform="debian")
     order(operator, other)
-    ahead = str(server.in_store(events.last_seq) + 1000)  # as after the return of an older database
+    ahead = str(server.in_store(event_store.last_seq) + 1000)  # as after the return of an older database
     with listening(server, agent, last_id=ahead) as stream:
         gap = stream.next()
         assert (gap.name, gap.id) == ("gap", str(gap.data["resumes_after"]))
@@ -283,7 +283,7 @@ def test_two_machines_with_one_identity_are_told_apart(server: Server, enrol: En
                 second.drain(5)
                 assert shown(agent) == (True, True)
                 assert shown(lonely) == (False, False)
-        told = server.in_store(lambda tx: events.after(tx, 0, 100_000, subject=agent.id))
+        told = server.in_store(lambda tx: event_store.after(tx, 0, 100_000, subject=agent.id))
         assert [(one.topic, one.kind) for one in told] == [("agents", "duplicate_identity")]
         assert server.log().count(agent.id) == 1
     assert operator.post(f"/api/agents/{agent.id}/revoke").json()["duplicate_identity"] is False
@@ -342,7 +342,7 @@ def _flood(tx: Tx, agent_id: str) -> int:
     """Log more than sockets and the stream's own queue can hold; return its bytes."""
     payload = {"action": "update", "record": {"id": "none", "note": "x" * 8000}}
     for _ in range(3000):
-        events.log(
+        event_store.log(
             tx,
             team_id="team-default",
             topic="patch_operations",
@@ -423,6 +423,6 @@ def test_a_clone_gets_no_orders_until_it_is_confirmed(server: Server, enrol: Enr
     assert "is a duplicate" in operator.get("/console").text
     assert f"/console/agents/{agent.id}/confirm" in operator.get(f"/console/agents/{agent.id}").text
     environment = {"NANNY_URL": server.url, "NANNY_TOKEN": operator.headers["Authorization"].removeprefix("Bearer ")}
-    assert f"agent confirm {agent.id}" in CliRunner().invoke(agent_command.app, ["list"], env=environment).stderr
-    assert CliRunner().invoke(agent_command.app, ["confirm", agent.id], env=environment).exit_code == 0
+    assert f"agent confirm {agent.id}" in CliRunner().invoke(agents.app, ["list"], env=environment).stderr
+    assert CliRunner().invoke(agents.app, ["confirm", agent.id], env=environment).exit_code == 0
     assert agent.client.post(f"/api/operations/{waiting}/ack", json=start).json()["status"] == "running"

@@ -9,9 +9,9 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.control.admin.store import retention_store as retention
+from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.tables.core import packages
-from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.protocol.progress import TRUNCATION_MARK
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
@@ -219,7 +219,7 @@ def test_an_output_that_was_dropped_for_its_age_is_said_to_be(
     placed = order(operator, agent)
     assert deliver(agent, placed["id"], b"whole").status_code == 200
     Outputs(server.data_dir).forget(placed["id"])
-    server.in_store(lambda tx: retention.mark_outputs_dropped(tx, [placed["id"]], 1_000_000))
+    server.in_store(lambda tx: retention_store.mark_outputs_dropped(tx, [placed["id"]], 1_000_000))
     answer = operator.get(f"/api/patches/{placed['id']}/stdout")
     assert (answer.status_code, "was deleted on 1970-01-01" in answer.text) == (404, True)
     assert operator.get(f"/api/patches/{placed['id']}").json()["outputs_dropped_at"].startswith("1970-01-01")
@@ -282,11 +282,11 @@ def test_what_breaks_inside_is_500_and_tells_no_secrets(small: tuple[Server, htt
 
 
 def _break(tx: Any, operation_id: str) -> None:
-    store.change(tx, operation_id, request={})
+    order_store.change(tx, operation_id, request={})
 
 
 def _mend(tx: Any, operation_id: str) -> None:
-    store.change(tx, operation_id, status="failed", request={"mode": "apply", "timeout_seconds": 1})
+    order_store.change(tx, operation_id, status="failed", request={"mode": "apply", "timeout_seconds": 1})
 
 
 @pytest.mark.rows("R4")

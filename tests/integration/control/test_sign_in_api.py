@@ -11,7 +11,8 @@ import pytest
 from playwright.sync_api import Page, expect
 from pydantic import SecretStr
 
-from nanny_ops.control.accounts import identity, oidc
+from nanny_ops.control.accounts import identity as account_identity
+from nanny_ops.control.accounts import oidc
 from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.browser import chromium, tab
@@ -187,7 +188,7 @@ def test_an_address_that_is_unverified_or_missing_gets_its_remedy(plane: ServedA
 def test_with_google_only_managed_accounts_sign_up(
     plane: ServedApp, provider: httpx.Client, monkeypatch: pytest.MonkeyPatch, address: str, domain: str, target: str
 ) -> None:
-    monkeypatch.setattr(identity, "GOOGLE", str(provider.base_url).rstrip("/"))
+    monkeypatch.setattr(account_identity, "GOOGLE", str(provider.base_url).rstrip("/"))
     plane.configure(oidc_signup_domains="example.net,gmail.com")
     assert plane.http.get(authorize(plane, provider, address, "/console", hd=domain)).headers["location"] == target
 

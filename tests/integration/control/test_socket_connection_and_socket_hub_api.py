@@ -12,11 +12,11 @@ import pytest
 from structlog.testing import capture_logs
 from websockets.exceptions import ConnectionClosed
 
-from nanny_ops.control.chat import threads as thread
-from nanny_ops.control.chat.api import socket_connection
+from nanny_ops.control.chat import threads
+from nanny_ops.control.chat.api import socket_connection as socket_connection_api
 from nanny_ops.control.chat.api.websocket import hub_of
-from nanny_ops.control.chat.store import run_store as runs
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.chat.store import run_store
+from nanny_ops.control.events.store import event_store
 from tests.served_app import (
     FRONTEND,
     PATIENCE,
@@ -174,7 +174,7 @@ def test_frames_that_are_no_messages(plane: ServedApp, data: bytes | int, code: 
 
 @pytest.mark.rows("WX-9")
 def test_a_fault_closes_only_its_connection(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(thread, "newest", None)
+    monkeypatch.setattr(threads, "newest", None)
     user = plane.account()
     with plane.socket(user) as one, plane.socket(user) as two, capture_logs() as logged:
         send(one, "get_thread_history")
@@ -187,12 +187,12 @@ def test_a_fault_closes_only_its_connection(plane: ServedApp, monkeypatch: pytes
 def test_a_slow_reader_is_closed_and_resumes_without_loss(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> None:
     user, hub, database = plane.account(), hub_of({"app": plane.app}), plane.control.database
     answer = plane.http.post("/api/agent/message", json={"message": "/help"}, headers=user.headers).json()
-    run = database.read_now(lambda tx: runs.by_key(tx, user.id, answer["run_id"]))
-    monkeypatch.setattr(socket_connection, "BACKLOG", 20)
-    monkeypatch.setattr(socket_connection, "BATCH", 10)
+    run = database.read_now(lambda tx: run_store.by_key(tx, user.id, answer["run_id"]))
+    monkeypatch.setattr(socket_connection_api, "BACKLOG", 20)
+    monkeypatch.setattr(socket_connection_api, "BATCH", 10)
     chunks, frames = [("message.delta", {"text": "x" * 100_000, "index": index}) for index in range(200)], []
     with plane.socket(user, max_queue=1) as slow, suppress(ConnectionClosed):
-        database.write_now(lambda tx: events.emit_all(tx, run, chunks, 1))
+        database.write_now(lambda tx: event_store.emit_all(tx, run, chunks, 1))
         plane.control.bus.wake()
         wait_for(lambda: user.id not in hub.by_user)
         while True:

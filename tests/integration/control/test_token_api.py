@@ -14,7 +14,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.accounts import token as cli
+from nanny_ops.cli.operator.accounts import token as token_commands
 from nanny_ops.errors import NotFound
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, client_of, sign_in
 from tests.processes import TIME_LIMIT
@@ -189,9 +189,9 @@ def test_the_command_line_makes_lists_and_ends_them(server: Server, operator: ht
     token = operator.headers["Authorization"].removeprefix("Bearer ")
     runner, env = CliRunner(), {"NANNY_URL": server.url, "NANNY_TOKEN": token}
     for app, words in (
-        (cli.fleet, ["--uses", "3", "--hours", "2", "--from", "192.0.2.0/24", "--tag", "rack4"]),
-        (cli.own, ["--scope", "read", "--scope", "patch"]),
-        (cli.own, ["--agent", hostname, "--days", "2"]),
+        (token_commands.fleet, ["--uses", "3", "--hours", "2", "--from", "192.0.2.0/24", "--tag", "rack4"]),
+        (token_commands.own, ["--scope", "read", "--scope", "patch"]),
+        (token_commands.own, ["--agent", hostname, "--days", "2"]),
     ):
         made = runner.invoke(app, ["add", "--name", "by hand", *words], env=env)
         assert made.exit_code == 0, made.output
@@ -202,7 +202,7 @@ def test_the_command_line_makes_lists_and_ends_them(server: Server, operator: ht
         assert f"{newest} (by hand)" in made.stderr
         assert "is revoked" in runner.invoke(app, ["revoke", newest], env=env).output
         assert json.loads(runner.invoke(app, ["list", "--json"], env=env).stdout)[0]["condition"] == "revoked"
-    assert isinstance(runner.invoke(cli.own, ["revoke", "token-none"], env=env).exception, NotFound)
+    assert isinstance(runner.invoke(token_commands.own, ["revoke", "token-none"], env=env).exception, NotFound)
 
 
 def test_the_real_agent_registers_with_a_token_file(server: Server, tmp_path: Path) -> None:

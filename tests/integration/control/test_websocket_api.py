@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page
 
-from nanny_ops.control.assistant import supervisor
-from nanny_ops.control.chat.api import socket_connection
+from nanny_ops.control.assistant import supervisor as assistant_supervisor
+from nanny_ops.control.chat.api import socket_connection as socket_connection_api
 from nanny_ops.errors import RunFailed
 from tests.browser import chromium, tab
 from tests.served_app import (
@@ -63,13 +63,13 @@ CHAT_CLIENT = """(url) => new Promise((resolve) => {
 @pytest.fixture
 def proceed(monkeypatch: pytest.MonkeyPatch) -> Iterator[threading.Event]:
     """Hold every run in its first step until the event is set."""
-    event, advance = threading.Event(), supervisor.advance
+    event, advance = threading.Event(), assistant_supervisor.advance
 
     async def held(*arguments: Any) -> Any:
         await asyncio.to_thread(event.wait, PATIENCE)
         return await advance(*arguments)
 
-    monkeypatch.setattr(supervisor, "advance", held)
+    monkeypatch.setattr(assistant_supervisor, "advance", held)
     yield event
     event.set()
 
@@ -142,7 +142,7 @@ def test_two_sockets_and_an_event_stream_see_the_same_and_others_nothing(plane: 
 
 @pytest.mark.rows("W-05")
 def test_a_client_resumes_after_any_frame(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(socket_connection, "BATCH", 7)
+    monkeypatch.setattr(socket_connection_api, "BATCH", 7)
     user = plane.account()
     with plane.socket(user) as socket:
         send(socket, "start_agent", request=QUESTION)
@@ -214,7 +214,7 @@ def test_a_failed_run_sends_an_error_and_ends(plane: ServedApp, monkeypatch: pyt
     async def fail(*_: object) -> None:
         raise RunFailed("No data.")
 
-    monkeypatch.setattr(supervisor, "advance", fail)
+    monkeypatch.setattr(assistant_supervisor, "advance", fail)
     user = plane.account()
     with plane.socket(user) as socket:
         answer = plane.http.post("/api/agent/message", json={"message": "Hello"}, headers=user.headers)

@@ -16,10 +16,10 @@ from nanny_ops.agent import spool
 from nanny_ops.agent.enrollment import TokenStore, to_file
 from nanny_ops.agent.trust import pin
 from nanny_ops.control.accounts import users
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import clusters
-from nanny_ops.control.fleet.store import proxmox_store as inventory
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.machine import pinned_keys
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.protocol.enrollment import TokenAnswer
@@ -197,7 +197,7 @@ async def _enrol(plane: Plane, person: str, home: Path, name: str) -> str:
 
 def _join(tx: Tx, agents: list[str]) -> None:
     facts = {"cluster_id": "c", "cluster_name": "c", "nodes": 2, "quorate": 1, "version": 1, "body": {}}
-    row = {**facts, "id": "cluster-1", "team_id": teams.DEFAULT, "reported_by": agents[0]}
+    row = {**facts, "id": "cluster-1", "team_id": team_store.DEFAULT, "reported_by": agents[0]}
     tx.connection.execute(clusters.insert().values(**row, created_at=0, updated_at=0))
     for agent in agents:
-        inventory.join(tx, agent, "cluster-1")
+        proxmox_store.join(tx, agent, "cluster-1")

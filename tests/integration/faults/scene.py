@@ -15,12 +15,12 @@ from sqlalchemy import func, select
 from nanny_ops.agent.enrollment import TokenStore, to_file
 from nanny_ops.agent.trust import pin
 from nanny_ops.control.accounts import users
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.agents.store import duplicate_store as duplicate
+from nanny_ops.control.accounts.store import audit_store
+from nanny_ops.control.agents.store import duplicate_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import audit as audit_table
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.machine import pinned_keys
 from nanny_ops.machine.pinned_keys import PinnedKeys
@@ -98,7 +98,7 @@ class Scene:
 
         def log(tx: Tx) -> None:
             for _ in range(count):
-                events.log(tx, team_id="team-default", at=micros(self.plane.clock()), **row)
+                event_store.log(tx, team_id="team-default", at=micros(self.plane.clock()), **row)
 
         await self.plane.state.database.write(log)
 
@@ -123,16 +123,16 @@ class Scene:
         """Wait until the agent listens."""
         await self.until(lambda: any(one.live for one in self._streams()), "the agent listens", every=0.25)
 
-    def found(self, order: str) -> store.Operation:
+    def found(self, order: str) -> order_store.StoredOrder:
         """Return an order as the control plane holds it."""
-        operation = self.plane.read(lambda tx: store.find(tx, order))
+        operation = self.plane.read(lambda tx: order_store.find(tx, order))
         assert operation is not None
         return operation
 
     def is_duplicate(self) -> bool:
         """Tell whether people are told that two machines share the agent's identity."""
         now = micros(self.plane.clock())
-        return bool(self.plane.read(lambda tx: duplicate.get_many(tx, [self.agent], now)))
+        return bool(self.plane.read(lambda tx: duplicate_store.get_many(tx, [self.agent], now)))
 
     def settled(self) -> bool:
         """Tell whether every order has ended on both sides and nothing of it is left over."""
@@ -152,7 +152,7 @@ class Scene:
         for order in self.orders:
             self._check_order(order)
         assert self.machine.most_at_once <= 1, "two orders ran on one target at a time"
-        assert self.plane.read(audit.verify).problem == ""
+        assert self.plane.read(audit_store.verify).problem == ""
         assert self.plane.troubles + [one for post in (self.post, *self.clones) for one in post.troubles] == []
 
     def _check_order(self, order: str) -> None:
@@ -193,7 +193,7 @@ class Scene:
         machines = [post.machine for post in (self.post, *self.clones)]
         return [path.name for machine in machines for path in machine.jobs.glob("*")]
 
-    def _output(self, operation: store.Operation) -> bytes:
+    def _output(self, operation: order_store.StoredOrder) -> bytes:
         receipt = (operation.result or {})["receipt"]
         file = Outputs(self.plane.home).find(operation.id, receipt, "stdout")
         return b"" if file is None else file.read_bytes()

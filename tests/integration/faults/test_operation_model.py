@@ -31,10 +31,10 @@ from hypothesis.stateful import (
 )
 from sqlalchemy import select
 
-from nanny_ops.control.agents import duplicate
+from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import events, operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import ENDED, MOVES, OPEN, Status
 from tests.fakes.life import never
 from tests.fakes.virtual_time import VirtualLoop, play
@@ -228,7 +228,7 @@ class OperationMachine(RuleBasedStateMachine):
             await asyncio.sleep(20)
         await asyncio.sleep(300)
 
-    def check_end(self, row: Operation) -> None:
+    def check_end(self, row: StoredOrder) -> None:
         """Compare an order's one end with what really happened."""
         ran = self.site.completed.runs[row.id]
         assert row.status in ENDED, self.tell()
@@ -249,7 +249,7 @@ class OperationMachine(RuleBasedStateMachine):
         """Return every agent there is."""
         return list(self.site.members.values())
 
-    def rows(self) -> list[Operation]:
+    def rows(self) -> list[StoredOrder]:
         """Return every order, as the disk has it."""
         return list(self.site.plane.read(_rows))
 
@@ -265,9 +265,9 @@ async def _at_once(work: Any) -> None:
     work()
 
 
-def _rows(tx: Tx) -> list[Operation]:
+def _rows(tx: Tx) -> list[StoredOrder]:
     found = tx.connection.execute(select(operations).order_by(operations.c.created_at, operations.c.id))
-    return [Operation(**row._mapping) for row in found]
+    return [StoredOrder(**row._mapping) for row in found]
 
 
 def _told(tx: Tx) -> dict[str, list[str]]:
@@ -282,7 +282,7 @@ def _told(tx: Tx) -> dict[str, list[str]]:
 @pytest.fixture(autouse=True)
 def _clones_stay_unnoticed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Play the seconds before a clone is flagged, for ever: after that it gets no orders, which would prove nothing."""
-    monkeypatch.setattr(duplicate, "REPLACEMENTS", 10**9)
+    monkeypatch.setattr(duplicate_service, "REPLACEMENTS", 10**9)
 
 
 @pytest.fixture(scope="module")

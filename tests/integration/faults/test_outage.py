@@ -22,8 +22,8 @@ from nanny_ops.agent.client import ApiClient
 from nanny_ops.agent.link import Link
 from nanny_ops.agent.report_sender import PACE, ReportSender
 from nanny_ops.agent.spool import Reading, Spool
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import metrics
 from nanny_ops.protocol.clock import micros, stamp
@@ -175,4 +175,4 @@ async def outage(home: Path) -> tuple[Watched, int, int]:
 def _enrol(tx: Tx, names: list[str], now: Any) -> None:
     for name in names:
         shown = ("debian", "debian", "13.1", "192.0.2.1", "6.12", "linux", [])
-        agents.add(tx, agents.Agent(name, teams.DEFAULT, name, *shown, "active", micros(now)))
+        agent_store.add(tx, agent_store.Agent(name, team_store.DEFAULT, name, *shown, "active", micros(now)))

@@ -36,10 +36,10 @@ from hypothesis.stateful import (
 )
 from sqlalchemy import select
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import scripts
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.machine import integrity
 from nanny_ops.machine.procedure.snapshot_record import Record, Records
 from nanny_ops.protocol.operation import ENDED, Status
@@ -181,7 +181,7 @@ class ProcedureModel(RuleBasedStateMachine):
 
     def described(self, tx: Tx) -> bool:
         """Tell whether the control plane knows what the agent can do."""
-        agent = agents.find(tx, self.cast.agent)
+        agent = agent_store.find(tx, self.cast.agent)
         return agent is not None and bool(agent.features)
 
     def furnish(self, vmid: int, case: Case) -> Room:
@@ -390,7 +390,7 @@ class ProcedureModel(RuleBasedStateMachine):
         room, order = self.machine.rooms[vmid], self.orders.get(vmid, "")
         row = self.scene.found(order)
         at = BEGINNING + timedelta(seconds=self.runner.get_loop().time())
-        report = self.scene.plane.read(lambda tx: patch.KIND.to_detail(tx, row, at)).report if row.result else None
+        report = self.scene.plane.read(lambda tx: patch_kind.KIND.to_detail(tx, row, at)).report if row.result else None
         steps = [(one.name, one.outcome, one.reason) for one in report.steps] if report else None
         return "\n".join(
             [

@@ -14,9 +14,9 @@ from fastapi.testclient import TestClient
 from nanny_ops.agent.offline_schedule import NAME, OfflineScheduler
 from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker
-from nanny_ops.control.fleet.store import inventory_store as inventory
+from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.schedules import run as schedule_run
-from nanny_ops.control.scripts import signature as signatures
+from nanny_ops.control.scripts import signature
 from nanny_ops.machine import key_trust
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.signature import verify
@@ -70,7 +70,7 @@ class Node:
         context = make_context(
             plane, self.machine, policy=self.policy, now=lambda: self.now, agent_id="a1", sleep=_sleep
         )
-        keys = self.control.database.read_now(lambda tx: signatures.offered(tx, TEAM))
+        keys = self.control.database.read_now(lambda tx: signature.offered(tx, TEAM))
         context.trust.local = [key_trust.pinned(key, "enrolment", self.now) for key in keys]
         spool = Spool(self.folder / "spool.db", cap=10)
         worker = Worker(context, spool)
@@ -99,7 +99,9 @@ async def _sleep(seconds: float) -> None:
 @pytest.fixture
 def node(fleet: TestClient, tmp_path: Path, now: datetime) -> Node:
     made = Node(fleet, tmp_path, now)
-    made.control.database.write_now(lambda tx: inventory.add_guests(tx, [guest(110, "web3", "pve1", micros(now))]))
+    made.control.database.write_now(
+        lambda tx: inventory_store.add_guests(tx, [guest(110, "web3", "pve1", micros(now))])
+    )
     fleet.post("/api/windows", json={"name": "night", "cron": "5 2 * * *", "duration_seconds": 1200}).raise_for_status()
     terms = {"select": {"vmids": [100, 110]}, "policy": {"mode": "apply"}, "offline": True}
     fleet.post("/api/schedules", json={"name": "web", "window": "night", **terms}).raise_for_status()

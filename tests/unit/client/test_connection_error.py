@@ -17,7 +17,7 @@ from nanny_ops.cli.operator.accounts import login
 from nanny_ops.cli.operator.support import trusted_ca
 from nanny_ops.client import Client
 from nanny_ops.client.connection_error import explained
-from nanny_ops.control.admin import certificate
+from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.errors import NannyError, SettingsError, Unreachable
 from tests.fakes.machine_client import FakeMachineClient
 
@@ -58,14 +58,14 @@ def serve(certificate_file: Path | None) -> Server:
 
 
 @pytest.fixture(scope="module")
-def signer() -> certificate.Pair:
-    return certificate.make_authority(datetime.now(UTC))
+def signer() -> admin_certificate.Pair:
+    return admin_certificate.make_authority(datetime.now(UTC))
 
 
 @pytest.fixture(scope="module")
-def secured(signer: certificate.Pair, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+def secured(signer: admin_certificate.Pair, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The port of a server whose certificate is by a private authority, which it sends along."""
-    pair = certificate.issue(signer, ["127.0.0.1"], datetime.now(UTC))
+    pair = admin_certificate.issue(signer, ["127.0.0.1"], datetime.now(UTC))
     file = tmp_path_factory.mktemp("tls") / "all.pem"
     file.write_bytes(pair.key + pair.certificate + signer.certificate)
     server = serve(file)
@@ -95,7 +95,7 @@ def test_http_and_https_are_told_apart(secured: str, plain: str) -> None:
         assert f"use {right}." in error.message
 
 
-def test_an_unknown_authority_is_told_with_the_way_out(secured: str, signer: certificate.Pair) -> None:
+def test_an_unknown_authority_is_told_with_the_way_out(secured: str, signer: admin_certificate.Pair) -> None:
     error = refused(f"https://{secured}")
     assert isinstance(error, Unreachable)
     assert "--ca-file" in error.message
@@ -115,7 +115,7 @@ def test_a_piped_password_is_never_read_as_the_answer_about_trust(secured: str, 
 
 
 def test_a_confirmed_certificate_is_remembered_by_its_authority(
-    secured: str, signer: certificate.Pair, tmp_path: Path
+    secured: str, signer: admin_certificate.Pair, tmp_path: Path
 ) -> None:
     url = f"https://{secured}"
     done = sign_in(tmp_path, url, "--trust", typed="n\n")

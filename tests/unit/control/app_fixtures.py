@@ -13,9 +13,9 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.client import Client
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Principal
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.http import state
 from nanny_ops.control.scripts import signature
@@ -45,11 +45,11 @@ def fleet(tmp_path: Path, now: datetime, empty_store: Path, monkeypatch: pytest.
     prepare(control.database)
     control.database.write_now(lambda tx: signature.adopt(tx, control.signer, now))
     batch_site.build(control.database, now)
-    control.database.write_now(lambda tx: agents.change(tx, "a1", features=list(ANNOUNCED)))
+    control.database.write_now(lambda tx: agent_store.change(tx, "a1", features=list(ANNOUNCED)))
     control.database.start()
     monkeypatch.setattr(state, "principal", _agent_or_caller)
-    hashed = people.hash_password(PASSWORD)
-    control.database.write_now(lambda tx: people.add(tx, EMAIL, "operator", hashed, now))
+    hashed = users.hash_password(PASSWORD)
+    control.database.write_now(lambda tx: users.add(tx, EMAIL, "operator", hashed, now))
     client = TestClient(app, raise_server_exceptions=False)
     token = client.post("/api/auth/login", json={"email": EMAIL, "password": PASSWORD}).json()["access_token"]
     client.headers["Authorization"] = f"Bearer {token}"

@@ -4,17 +4,16 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Cluster, Guest
 from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.clock import micros
 
-TEAM = teams.DEFAULT
+TEAM = team_store.DEFAULT
 PERSON = Person("user-1", "op@example.com", "op", False, {TEAM: "operator"})
 #: Number, name, node and what differs from a running Debian container.
 GUESTS: tuple[tuple[int, str, str, dict[str, Any]], ...] = (
@@ -36,13 +35,13 @@ def build(database: Database, now: datetime) -> None:
 
     def write(tx: Tx) -> None:
         scripts.ship(tx, now)
-        proxmox.put(tx, Cluster("c1", TEAM, "lab-1", "lab", 3, 1, 1, {}, "a1", at, at), known=False)
+        proxmox_store.put(tx, Cluster("c1", TEAM, "lab-1", "lab", 3, 1, 1, {}, "a1", at, at), known=False)
         for key, node in (("a1", "pve1"), ("a2", "pve2")):
             row = Agent(key, TEAM, node, "proxmox", "debian", "1", "", "6.8", "linux", [], "active", at)
-            agents.add(tx, Agent(**{**vars(row), "cluster_pk": "c1"}))
-            told = inventory.Reporter(key, TEAM, "c1", node, at, at, at + 10**9)
-            inventory.put_reporter(tx, told, known=False)
-        inventory.add_guests(tx, [guest(vmid, name, node, at, **more) for vmid, name, node, more in GUESTS])
+            agent_store.add(tx, Agent(**{**vars(row), "cluster_pk": "c1"}))
+            told = inventory_store.Reporter(key, TEAM, "c1", node, at, at, at + 10**9)
+            inventory_store.put_reporter(tx, told, known=False)
+        inventory_store.add_guests(tx, [guest(vmid, name, node, at, **more) for vmid, name, node, more in GUESTS])
 
     database.write_now(write)
 

@@ -8,9 +8,9 @@ import pytest
 from fastapi.testclient import TestClient
 from structlog.testing import capture_logs
 
-from nanny_ops.control.accounts import users as people
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.db.tables import core as tables
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.db.tables import core as core_tables
 from tests.unit.control.app_fixtures import EMAIL, PASSWORD
 
 
@@ -41,16 +41,16 @@ def submit(client: TestClient, page: str, action: str, /, **fields: Any) -> Any:
     return client.post(action, data={"csrf": token, "_page": page, "_form": action, **fields})
 
 
-def sign_in_as(fleet: TestClient, role: str, team: str = teams.DEFAULT) -> TestClient:
+def sign_in_as(fleet: TestClient, role: str, team: str = team_store.DEFAULT) -> TestClient:
     """Return the console of a new user."""
     control, form = fleet.app.state.control, {"email": f"{role}@{team}.example.com", "password": PASSWORD}
 
     def add(tx: Any) -> None:
-        user = people.add(tx, form["email"], role, people.hash_password(PASSWORD), control.clock())
-        if team != teams.DEFAULT:
-            tx.connection.execute(tables.teams.insert().values(id=team, name=team, created_at=0))
-            tx.connection.execute(tables.memberships.delete().where(tables.memberships.c.user_id == user.id))
-            teams.join(tx, user.id, team, role)
+        user = users.add(tx, form["email"], role, users.hash_password(PASSWORD), control.clock())
+        if team != team_store.DEFAULT:
+            tx.connection.execute(core_tables.teams.insert().values(id=team, name=team, created_at=0))
+            tx.connection.execute(core_tables.memberships.delete().where(core_tables.memberships.c.user_id == user.id))
+            team_store.join(tx, user.id, team, role)
 
     control.database.write_now(add)
     client = TestClient(fleet.app)

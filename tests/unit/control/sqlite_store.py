@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.protocol.clock import micros
@@ -19,7 +19,7 @@ FILE = "nanny-ops.db"
 def migrate(database: Database) -> None:
     """Make the tables and the default team."""
     schema.upgrade(database)
-    database.write_now(lambda tx: teams.ensure_default(tx, micros(NOW)))
+    database.write_now(lambda tx: team_store.ensure_default(tx, micros(NOW)))
 
 
 def with_store(folder: Path) -> Path:

@@ -8,16 +8,14 @@ from prometheus_client import generate_latest
 from structlog.testing import capture_logs
 
 from nanny_ops.control import legacy, scheduler
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents import duplicate
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import make_state, prepare
 from nanny_ops.control.fleet import rollup, series, usage
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.fleet.store import usage_store
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store import breaker_store as breaker
-from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.fleet.store import proxmox_store, usage_store
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store import breaker_store, order_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import micros, now
 from tests.unit.control.sqlite_store import with_store
@@ -29,17 +27,17 @@ async def test_an_overdue_order_expires_at_the_next_tick(tmp_path: Path) -> None
     prepare(state.database)
     state.database.start()
     at = micros(now() - timedelta(hours=1))
-    row = agents.Agent("agent-1", teams.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
-    order = store.Operation(
-        "patch-1", teams.DEFAULT, "agent-1", "patch", "pending", "host", {"mode": "apply", "timeout_seconds": 1},
+    row = agent_store.Agent("agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
+    order = order_store.StoredOrder(
+        "patch-1", team_store.DEFAULT, "agent-1", "patch", "pending", "host", {"mode": "apply", "timeout_seconds": 1},
         "user-1", at, at, at,
     )  # fmt: skip
-    await state.database.write(lambda tx: agents.add(tx, row))
-    await state.database.write(lambda tx: operations.create(tx, order))
+    await state.database.write(lambda tx: agent_store.add(tx, row))
+    await state.database.write(lambda tx: lifecycle.create(tx, order))
     ticker = scheduler.make(scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed))
     expire = ticker.get_jobs()[0].func
     await expire()
-    found = await state.database.read(lambda tx: store.find(tx, "patch-1"))
+    found = await state.database.read(lambda tx: order_store.find(tx, "patch-1"))
     assert found is not None
     assert found.status == "expired"
     state.database.close()
@@ -61,19 +59,21 @@ async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) 
     prepare(state.database)
     state.database.start()
     at = micros(now() - timedelta(hours=3))
-    row = agents.Agent("agent-1", teams.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at, last_seen=at)
-    node = proxmox.Node("n", teams.DEFAULT, "agent-1", None, "pve1", "", 1, "", {}, "agent-1", at, at)
+    row = agent_store.Agent(
+        "agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at, last_seen=at
+    )
+    node = proxmox_store.Node("n", team_store.DEFAULT, "agent-1", None, "pve1", "", 1, "", {}, "agent-1", at, at)
     body = series.pack(series.of_rows([("node/pve1", {"cpu": 0.5})], usage.COLUMNS))
-    await state.database.write(lambda tx: agents.add(tx, row))
-    await state.database.write(lambda tx: proxmox.put(tx, node, known=False))
-    await state.database.write(lambda tx: usage.keep(tx, teams.DEFAULT, "agent-1", "agent-1", at, body))
+    await state.database.write(lambda tx: agent_store.add(tx, row))
+    await state.database.write(lambda tx: proxmox_store.put(tx, node, known=False))
+    await state.database.write(lambda tx: usage.keep(tx, team_store.DEFAULT, "agent-1", "agent-1", at, body))
     for job in scheduler.make(
         scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
     ).get_jobs():
         await job.func()
     day = at // rollup.DAY
-    rolled = await state.database.read(lambda tx: usage_store.days(tx, "agent-1", {teams.DEFAULT}, day))
-    known = await state.database.read(lambda tx: proxmox.node(tx, "n", {teams.DEFAULT}))
+    rolled = await state.database.read(lambda tx: usage_store.days(tx, "agent-1", {team_store.DEFAULT}, day))
+    known = await state.database.read(lambda tx: proxmox_store.node(tx, "n", {team_store.DEFAULT}))
     assert set(rolled) == {"node/pve1"}
     assert known is not None
     assert known.unknown_since == at
@@ -85,23 +85,23 @@ async def test_a_tick_drops_old_orders_and_tells_of_a_node_that_rests(tmp_path: 
     prepare(state.database)
     state.database.start()
     at = micros(now() - timedelta(days=800))
-    row = agents.Agent("agent-1", teams.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
-    old = store.Operation(
-        "patch-1", teams.DEFAULT, "agent-1", "patch", "completed", "host", {"mode": "apply"}, "user-1", at, at, at,
+    row = agent_store.Agent("agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
+    old = order_store.StoredOrder(
+        "patch-1", team_store.DEFAULT, "agent-1", "patch", "completed", "host", {"mode": "apply"}, "user-1", at, at, at,
         finished_at=at,
     )  # fmt: skip
-    failing = breaker.Breaker("agent-1", teams.DEFAULT, 3, "disk_full: r", micros(now()))
+    failing = breaker_store.Breaker("agent-1", team_store.DEFAULT, 3, "disk_full: r", micros(now()))
     printed = tmp_path / "results" / "patch-1" / "r" / "stdout"
     printed.parent.mkdir(parents=True)
     printed.write_text("printed")
-    await state.database.write(lambda tx: (agents.add(tx, row), store.add(tx, old)))
-    await state.database.write(lambda tx: breaker.put(tx, failing, known=False))
-    await state.database.write(lambda tx: duplicate.flag(tx, "agent-1", duplicate.CLONED, now()))
+    await state.database.write(lambda tx: (agent_store.add(tx, row), order_store.add(tx, old)))
+    await state.database.write(lambda tx: breaker_store.put(tx, failing, known=False))
+    await state.database.write(lambda tx: duplicate_service.flag(tx, "agent-1", duplicate_service.CLONED, now()))
     for job in scheduler.make(
         scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
     ).get_jobs()[:2]:
         await job.func()
-    assert await state.database.read(lambda tx: store.find(tx, "patch-1")) is None
+    assert await state.database.read(lambda tx: order_store.find(tx, "patch-1")) is None
     assert not printed.parent.parent.exists()
     told = generate_latest(state.counts.registry).decode().splitlines()
     assert {'nanny_rows_pruned_total{what="operations"} 1.0', "nanny_nodes_resting 1.0"} <= set(told)

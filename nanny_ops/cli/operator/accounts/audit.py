@@ -64,7 +64,7 @@ def verify(
 ) -> None:
     """Verify the hash chain in the local database; name the first altered entry and exit with 1."""
     # Imported here, since the control plane is not installed on clients.
-    from nanny_ops.control.accounts.store import audit_store as store
+    from nanny_ops.control.accounts.store import audit_store
     from nanny_ops.control.app import open_database
     from nanny_ops.control.settings_loader import load
 
@@ -72,10 +72,10 @@ def verify(
     _require_database(settings.data_dir, bool(settings.database_url.get_secret_value()))
     database = open_database(settings)
     try:
-        if not database.read_now(store.has_table):
+        if not database.read_now(audit_store.has_table):
             raise SettingsError("This database has no audit log yet; run 'nanny-ops db upgrade'.")
-        found = database.read_now(lambda tx: store.verify(tx, after))
-        known = not contains or database.read_now(lambda tx: store.has_hash(tx, contains.strip().lower()))
+        found = database.read_now(lambda tx: audit_store.verify(tx, after))
+        known = not contains or database.read_now(lambda tx: audit_store.has_hash(tx, contains.strip().lower()))
     finally:
         database.close()
     if found.problem:

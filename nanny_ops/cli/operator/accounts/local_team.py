@@ -2,7 +2,7 @@
 
 from nanny_ops.cli.operator.accounts.local_user import LocalUsers
 from nanny_ops.control.accounts import account, team_key
-from nanny_ops.control.admin import team as service
+from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.protocol.clock import now
@@ -15,14 +15,14 @@ class LocalTeams(LocalUsers):
     def teams(self, limit: int, **filters: str) -> list[Team]:
         """List teams by name."""
         name = filters.get("name", "")
-        return self.within(lambda tx: service.page(tx, account.local(tx), limit, 0, name)[0])
+        return self.within(lambda tx: admin_team.page(tx, account.local(tx), limit, 0, name)[0])
 
     def team(self, team: str) -> TeamDetail:
         """Show a team with counts of its content. Raises NotFound."""
 
         def step(tx: Tx) -> TeamDetail:
             person = account.local(tx)
-            return service.detail(tx, person, service.visible(tx, person, team), now())
+            return admin_team.detail(tx, person, admin_team.visible(tx, person, team), now())
 
         return self.within(step)
 
@@ -31,7 +31,7 @@ class LocalTeams(LocalUsers):
 
         def step(tx: Tx) -> Team:
             person = account.local(tx)
-            return service.to_response(person, service.add(tx, person, TeamRequest(name=name), now()))
+            return admin_team.to_response(person, admin_team.add(tx, person, TeamRequest(name=name), now()))
 
         return self.within(step)
 
@@ -40,7 +40,7 @@ class LocalTeams(LocalUsers):
 
         def step(tx: Tx) -> Team:
             person = account.local(tx)
-            return service.to_response(person, service.rename(tx, person, team, TeamRequest(name=name), now()))
+            return admin_team.to_response(person, admin_team.rename(tx, person, team, TeamRequest(name=name), now()))
 
         return self.within(step)
 
@@ -50,23 +50,23 @@ class LocalTeams(LocalUsers):
 
         def step(tx: Tx) -> Team:
             person = account.local(tx)
-            return service.to_response(person, service.remove(tx, person, team, outputs, now(), purge=purge))
+            return admin_team.to_response(person, admin_team.remove(tx, person, team, outputs, now(), purge=purge))
 
         return self.within(step)
 
     def members(self, team: str, limit: int) -> list[Member]:
         """List the members of a team. Raises NotFound."""
-        return self.within(lambda tx: service.members(tx, account.local(tx), team, limit, 0)[0])
+        return self.within(lambda tx: admin_team.members(tx, account.local(tx), team, limit, 0)[0])
 
     def join_team(self, team: str, email: str, role: str) -> Member:
         """Give an account a role in a team. Raises NotFound, Conflict."""
         request = MemberRequest(role=role)  # type: ignore[arg-type]  # validated by the command
-        return self.within(lambda tx: service.set_member(tx, account.local(tx), team, email, request, now())[0])
+        return self.within(lambda tx: admin_team.set_member(tx, account.local(tx), team, email, request, now())[0])
 
     def leave_team(self, team: str, email: str, *, end_left_behind: bool = False) -> Member:
         """Remove an account from a team. Raises NotFound, Conflict."""
         return self.within(
-            lambda tx: service.remove_member(tx, account.local(tx), team, email, now(), ends=end_left_behind)
+            lambda tx: admin_team.remove_member(tx, account.local(tx), team, email, now(), ends=end_left_behind)
         )
 
     def team_key(self, team: str, *, renew: bool = False) -> TeamKey:

@@ -6,11 +6,9 @@ from dataclasses import asdict, replace
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
-from nanny_ops.control.accounts import account, tokens
-from nanny_ops.control.accounts import sessions as session
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import account, sessions, tokens, users
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import user_store as store
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db.audit_actor import CALLER, Caller
 from nanny_ops.control.db.database import Tx
@@ -46,7 +44,7 @@ class LocalUsers:
     def users(self, limit: int, **filters: str) -> list[User]:
         """List accounts by address."""
         email = filters.get("email", "")
-        return self.within(lambda tx: [self._shown(tx, user) for user in store.page(tx, None, limit, 0, email)[0]])
+        return self.within(lambda tx: [self._shown(tx, user) for user in user_store.page(tx, None, limit, 0, email)[0]])
 
     def user(self, email: str) -> User:
         """Show the account of an address. Raises NotFound."""
@@ -62,7 +60,7 @@ class LocalUsers:
     def add_user(self, changes: Mapping[str, Any]) -> User:
         """Create an account. Raises Conflict, ValidationFailed."""
         request = UserRequest(**changes)
-        hashed = people.hash_password(request.password)
+        hashed = users.hash_password(request.password)
         kept = replace(request, password="")
         return self.within(
             lambda tx: account.to_response(tx, account.add(tx, self.get_person(tx), kept, hashed, now()))
@@ -82,7 +80,7 @@ class LocalUsers:
 
         Raises NotFound, ValidationFailed.
         """
-        hashed = people.hash_password(password)
+        hashed = users.hash_password(password)
         self.within(lambda tx: account.set_password(tx, self.get_person(tx), user_id, hashed, now()))
         return True
 
@@ -101,7 +99,7 @@ class LocalUsers:
         """Revoke the tokens and pause the schedules that an account has left behind."""
         return self.within(lambda tx: account.end_left_behind(tx, self.get_person(tx), user_id, now()))
 
-    def _shown(self, tx: Tx, user: store.User, *, ends: bool = False) -> User:
+    def _shown(self, tx: Tx, user: user_store.User, *, ends: bool = False) -> User:
         return account.with_left_behind(tx, self.get_person(tx), account.to_response(tx, user), now(), ends=ends)
 
     def get_person(self, tx: Tx) -> Person:
@@ -129,11 +127,11 @@ def add_token(email: str, body: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _add_token(tx: Tx, email: str, request: TokenRequest) -> dict[str, Any]:
-    user = store.by_email(tx, email)
+    user = user_store.by_email(tx, email)
     if user is None or user.disabled:
         raise NotFound(f"There is no account for {email} that may sign in.")
     at = now()
-    return asdict(tokens.issued(tokens.add(tx, session.as_person(tx, user), request, at), at))
+    return asdict(tokens.issued(tokens.add(tx, sessions.as_person(tx, user), request, at), at))
 
 
 def _local_caller() -> Caller:

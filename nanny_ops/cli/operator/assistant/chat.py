@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from nanny_ops.cli.operator.assistant import chat_view as view
+from nanny_ops.cli.operator.assistant import chat_view
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal import text_input
@@ -86,7 +86,7 @@ def chat_loop(context: typer.Context, thread: InThread = "", latest: Continue = 
                 raise
             except NannyError as error:
                 has_failed = True
-                view.note(error.message)
+                chat_view.note(error.message)
             except KeyboardInterrupt:
                 if not sys.stdin.isatty():
                     raise typer.Exit(INTERRUPTED) from None
@@ -113,14 +113,14 @@ class Conversation:
         self.postpone()
         if word == "/new":
             self._thread_id = ""
-            view.note("New conversation started.")
+            chat_view.note("New conversation started.")
         elif line:
             answer = _answer(self._client, line, self._thread_id)
             self._thread_id = answer.thread_id
             _show(answer)
             if answer.pending_actions:
                 self._plan = answer
-                view.note("Approve? Type yes or no; anything else leaves it open.")
+                chat_view.note("Approve? Type yes or no; anything else leaves it open.")
 
     def postpone(self) -> None:
         """Leave the plan undecided."""
@@ -153,11 +153,11 @@ def show_thread(thread: ThreadId, as_json: AsJson = False) -> None:
             if message.role == "user":
                 typer.echo(printable(f"> {message.content}"))
             else:
-                view.show_markdown(message.content)
+                chat_view.show_markdown(message.content)
             typer.echo()
         for run in client.thread_runs(thread_id):
             if run.pending_actions:
-                view.note(f"A plan waits for: nanny-ops chat approve {run.run_id}")
+                chat_view.note(f"A plan waits for: nanny-ops chat approve {run.run_id}")
 
 
 @app.command()
@@ -180,7 +180,7 @@ def approve(
     with connect() as client:
         actions = _pending(client, run, steps or [])
         if not yes:
-            view.show_plan(actions)
+            chat_view.show_plan(actions)
             if not confirm("Approve?"):
                 raise typer.Exit(FAILED)
         _decide(client, run, actions, "approve", reason, as_json=as_json)
@@ -198,26 +198,28 @@ def _answer(client: Client, question: str, thread_id: str) -> AgentAnswer:
     if question != question.encode(errors="replace").decode():
         raise SettingsError("The question is not UTF-8; check the encoding of your terminal.")
     run = client.start_run(question, thread_id)
-    events = client.run_events(run.run_id, lambda reason, wait: view.note(f"Reconnecting in {wait:.0f} s: {reason}"))
+    events = client.run_events(
+        run.run_id, lambda reason, wait: chat_view.note(f"Reconnecting in {wait:.0f} s: {reason}")
+    )
     try:
-        with contextlib.closing(view.with_progress(events)) as shown:
+        with contextlib.closing(chat_view.with_progress(events)) as shown:
             return client.answer(run, shown)
     except KeyboardInterrupt:
         with contextlib.suppress(Conflict):
             client.stop_run(run.run_id)
-            view.note("Cancelled.")
+            chat_view.note("Cancelled.")
         raise
 
 
 def _show(answer: AgentAnswer) -> None:
-    view.show_markdown(answer.response)
+    chat_view.show_markdown(answer.response)
     if answer.pending_actions:
-        view.show_plan(answer.pending_actions)
+        chat_view.show_plan(answer.pending_actions)
 
 
 def _show_postponed(answer: AgentAnswer) -> None:
     if answer.pending_actions:
-        view.note(f"Nothing was changed. To approve within an hour: nanny-ops chat approve {answer.run_id}")
+        chat_view.note(f"Nothing was changed. To approve within an hour: nanny-ops chat approve {answer.run_id}")
 
 
 def _decide(
@@ -280,7 +282,7 @@ def _lines() -> Iterator[str]:
         return
     with contextlib.suppress(ImportError):
         importlib.import_module("readline")  # gives input() editing and history
-    view.note("Ask about your fleet. /help lists examples, /new starts over, Ctrl-D exits.")
+    chat_view.note("Ask about your fleet. /help lists examples, /new starts over, Ctrl-D exits.")
     with contextlib.suppress(EOFError):
         while True:
             typer.echo()

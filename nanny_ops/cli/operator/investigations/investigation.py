@@ -8,7 +8,7 @@ from typing import Annotated, get_args
 import typer
 
 from nanny_ops.cli.operator.fleet.proxmox import GUEST_NAMES, pick
-from nanny_ops.cli.operator.investigations import investigation_view as view
+from nanny_ops.cli.operator.investigations import investigation_view
 from nanny_ops.cli.operator.patching.order import follow_order, show_orders, show_status, watch_order
 from nanny_ops.cli.operator.support import name_lookup
 from nanny_ops.cli.operator.support.choice import OrderOutcome, choice
@@ -91,7 +91,7 @@ def show_investigation(investigation: InvestigationId, as_json: AsJson = False) 
         if as_json:
             show_one(asdict(found), as_json=True)
         else:
-            typer.echo(view.report(found, _where(client, found)))
+            typer.echo(investigation_view.report(found, _where(client, found)))
 
 
 @app.command("log")
@@ -99,7 +99,7 @@ def show_log(investigation: InvestigationId, as_json: AsJson = False) -> None:
     """Show each command and trace with its output."""
     with connect() as client:
         steps = client.investigation_steps(investigation)
-    typer.echo(json.dumps([asdict(step) for step in steps]) if as_json else view.log(steps))
+    typer.echo(json.dumps([asdict(step) for step in steps]) if as_json else investigation_view.log(steps))
 
 
 @app.command("watch")
@@ -143,7 +143,7 @@ def approve(
         elif as_json:
             show_one(asdict(action), as_json=True)
         else:
-            typer.echo(view.action_line(action))
+            typer.echo(investigation_view.action_line(action))
 
 
 def _find_target(client: Client, name: str, *, host: bool) -> dict[str, str]:
@@ -164,7 +164,7 @@ def _watch(client: Client, started: Investigation, *, as_json: bool) -> None:
     if as_json:
         typer.echo(json.dumps({"event": END, "id": ended.id, "investigation": asdict(ended)}))
     else:
-        typer.echo(view.report(ended, _where(client, ended)))
+        typer.echo(investigation_view.report(ended, _where(client, ended)))
     if ended.outcome not in GOOD:
         raise typer.Exit(1)
 

@@ -8,8 +8,7 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import typer
 
-from nanny_ops.cli.operator.maintenance import maintenance_option as option
-from nanny_ops.cli.operator.maintenance import maintenance_view as view
+from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.maintenance.maintenance_option import PANEL
 from nanny_ops.cli.operator.patching import patch_choice, patch_run
 from nanny_ops.cli.operator.support.choice import choice
@@ -48,16 +47,16 @@ class RawOptions(patch_run.RawOptions):
     """The options, as typed."""
 
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot")] = "if-required"
-    restart_containers: option.RestartContainers = False
-    with_local_disks: option.WithLocalDisks = False
-    allow_downtime: option.AllowDowntime = False
-    allow_quorum_loss: option.AllowQuorumLoss = False
-    ignore_services: option.IgnoreServices = False
+    restart_containers: maintenance_option.RestartContainers = False
+    with_local_disks: maintenance_option.WithLocalDisks = False
+    allow_downtime: maintenance_option.AllowDowntime = False
+    allow_quorum_loss: maintenance_option.AllowQuorumLoss = False
+    ignore_services: maintenance_option.IgnoreServices = False
     service_tag: Annotated[
         patch_run.Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
     ] = None
-    parallel: option.Parallel = 2
-    migration_timeout: option.MigrationTimeout = "2h"
+    parallel: maintenance_option.Parallel = 2
+    migration_timeout: maintenance_option.MigrationTimeout = "2h"
     reboot_timeout: Annotated[
         str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)
     ] = "15m"
@@ -97,7 +96,7 @@ def run(
     with connect() as client:
         started = client.start_maintenance(request, key=str(uuid.uuid4()))
         if watch or not apply:
-            view.follow(client, started.id, as_json=typed.as_json, new=True)
+            maintenance_view.follow(client, started.id, as_json=typed.as_json, new=True)
         elif typed.as_json:
             show_one(asdict(started), as_json=True)
         else:
@@ -116,7 +115,11 @@ def list_maintenances(as_json: AsJson = False, limit: Limit = 50) -> None:
     """List maintenances and plans, newest first."""
     with connect() as client:
         found = client.maintenances(limit)
-    show([asdict(item) if as_json else view.summary(item) for item in found], view.COLUMNS, as_json=as_json)
+    show(
+        [asdict(item) if as_json else maintenance_view.summary(item) for item in found],
+        maintenance_view.COLUMNS,
+        as_json=as_json,
+    )
 
 
 @app.command("show")
@@ -124,9 +127,9 @@ def show_maintenance(maintenance: Key, watch: Watch = False, as_json: AsJson = F
     """Show the steps, gates and guests of a maintenance."""
     with connect() as client:
         if watch:
-            view.follow(client, maintenance, as_json=as_json)
+            maintenance_view.follow(client, maintenance, as_json=as_json)
         else:
-            view.show_maintenance(client.maintenance(maintenance), as_json=as_json)
+            maintenance_view.show_maintenance(client.maintenance(maintenance), as_json=as_json)
 
 
 @app.command("pause")
@@ -156,7 +159,9 @@ def _act(key: str, action: MaintenanceAction, *, watch: bool, as_json: bool, for
     with connect() as client:
         found = client.act_on_maintenance(key, action, force=force)
         if watch:
-            view.follow(client, key, as_json=as_json, wanted="aborted" if "abort" in found.state else "completed")
+            maintenance_view.follow(
+                client, key, as_json=as_json, wanted="aborted" if "abort" in found.state else "completed"
+            )
         elif as_json:
             show_one(asdict(found), as_json=True)
         else:

@@ -8,7 +8,7 @@ from typing import Annotated, Any, get_args, get_type_hints
 import typer
 
 from nanny_ops.cli.operator.fleet import proxmox
-from nanny_ops.cli.operator.patching import patch_choice as choice
+from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.operator.patching.patch_view import follow
 from nanny_ops.cli.operator.patching.patch_wait import Waiter
@@ -159,7 +159,7 @@ class RawOptions:
             rich_help_panel=SAFETY_PANEL,
         ),
     ] = None
-    probe: Annotated[Words, typer.Option(help=f"{choice.PROBES}.", rich_help_panel=SAFETY_PANEL)] = None
+    probe: Annotated[Words, typer.Option(help=f"{patch_choice.PROBES}.", rich_help_panel=SAFETY_PANEL)] = None
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait; the exit code shows the outcome.", rich_help_panel=SAFETY_PANEL)
@@ -178,7 +178,7 @@ def run(**given: Any) -> None:
     if typed.quiet and typed.as_json:
         raise SettingsError("--quiet prints no result; use --wait with --json.")
     order, select, exclusions = parse(typed)
-    guests = list(dict.fromkeys(choice.split_values(typed.guest)))
+    guests = list(dict.fromkeys(patch_choice.split_values(typed.guest)))
     if guests and (select or typed.every):
         raise SettingsError("--guest names guests one by one; with selection options give --vmid or --name.")
     if not (typed.every or typed.preview or exclusions) and _is_single(select, guests):
@@ -188,7 +188,7 @@ def run(**given: Any) -> None:
     if typed.as_shown:
         raise SettingsError("--as-shown is for one target: give one --guest, or --agent for a host.")
     if not typed.quiet:
-        choice.explain(select, order)
+        patch_choice.explain(select, order)
     body = {"order": order, "select": select, "exclude": exclusions, "all": typed.every, "dry": typed.preview}
     _run_many(typed, body)
 
@@ -212,19 +212,19 @@ def parse(typed: RawOptions) -> tuple[dict[str, Any], dict[str, Any], dict[str, 
 
 
 def _order(typed: RawOptions) -> dict[str, Any]:
-    hooks = [choice.hook("pre", text) for text in typed.pre_hook or ()]
+    hooks = [patch_choice.hook("pre", text) for text in typed.pre_hook or ()]
     return {
         "mode": "apply" if typed.apply else "dry-run",
-        "exclude": choice.split_values(typed.exclude),
-        "only": choice.split_values(typed.only),
+        "exclude": patch_choice.split_values(typed.exclude),
+        "only": patch_choice.split_values(typed.only),
         "script_id": typed.script,
         "timeout_seconds": typed.timeout,
         "lock_timeout_seconds": typed.lock_timeout,
         "backup_max_age_hours": typed.backup_max_age,
         "snapshot_max_age_hours": typed.snapshot_max_age,
         "bake_seconds": typed.bake,
-        "hooks": [*hooks, *(choice.hook("post", text) for text in typed.post_hook or ())],
-        "probes": [choice.probe(text) for text in typed.probe or ()],
+        "hooks": [*hooks, *(patch_choice.hook("post", text) for text in typed.post_hook or ())],
+        "probes": [patch_choice.probe(text) for text in typed.probe or ()],
         **{name: getattr(typed, name) for name in PASSED_THROUGH},
     }
 
@@ -242,7 +242,7 @@ def _select(typed: RawOptions) -> dict[str, Any]:
     if typed.security_updates and typed.updates not in {"", "security"}:
         raise SettingsError(f"--security-updates and --updates {typed.updates} contradict each other; keep one.")
     updates = typed.updates or ("security" if typed.security_updates else "")
-    return {**_split_options(named), **choice.numbers(typed.vmid), **({"updates": updates} if updates else {})}
+    return {**_split_options(named), **patch_choice.numbers(typed.vmid), **({"updates": updates} if updates else {})}
 
 
 def _exclusions(typed: RawOptions) -> dict[str, Any]:
@@ -252,7 +252,7 @@ def _exclusions(typed: RawOptions) -> dict[str, Any]:
         "pools": typed.exclude_pool,
         "nodes": typed.exclude_node,
     }
-    return {**_split_options(named), **choice.numbers(typed.exclude_vmid)}
+    return {**_split_options(named), **patch_choice.numbers(typed.exclude_vmid)}
 
 
 def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
@@ -277,7 +277,7 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
         if typed.guest:
-            body["select"] = {"vmids": _vmids(client, agent, choice.split_values(typed.guest))}
+            body["select"] = {"vmids": _vmids(client, agent, patch_choice.split_values(typed.guest))}
         if agent:
             select = {**body["select"], "agents": [find_agent(client, agent)["agent_id"]]}
             body["select"] = {"kinds": ["lxc", "qemu"], **select}
@@ -324,4 +324,4 @@ def _is_single(select: dict[str, Any], guests: list[str]) -> bool:
 
 
 def _split_options(named: dict[str, Words]) -> dict[str, list[str]]:
-    return {field: choice.split_values(given) for field, given in named.items() if given}
+    return {field: patch_choice.split_values(given) for field, given in named.items() if given}

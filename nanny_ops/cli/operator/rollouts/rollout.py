@@ -14,7 +14,8 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import BY_NAME, id_argument
-from nanny_ops.cli.terminal import exit_code, prompt
+from nanny_ops.cli.terminal import exit_code as exit_codes
+from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, show
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -134,7 +135,7 @@ def approve(rollout: Key, plan_hash: Hash = "", watch: Watch = False, as_json: A
             shown = client.rollout_plan(rollout)
             rollout_view.show_plan(shown, as_json=False)
             if not prompt.confirm("Approve this plan?", f"--plan {shown.hash[:12]}"):
-                raise typer.Exit(exit_code.FAILED)
+                raise typer.Exit(exit_codes.FAILED)
             plan_hash = shown.hash
         _report(client, client.approve_rollout(rollout, plan_hash), watch=watch, as_json=as_json)
 

@@ -9,7 +9,7 @@ from typing import Any
 import typer
 
 from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts
-from nanny_ops.cli.terminal import exit_code
+from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import Column, Extra, age, moment, printable, shortened, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import format_duration, join_first
 from nanny_ops.client import Client
@@ -152,12 +152,12 @@ def follow(client: Client, rollout: Rollout, *, as_json: bool) -> None:
         typer.echo(
             f"The rollout keeps running; stop it with 'nanny-ops rollout pause {shortened(rollout.id)}'.", err=True
         )
-        raise typer.Exit(exit_code.INTERRUPTED) from None
+        raise typer.Exit(exit_codes.INTERRUPTED) from None
     if not as_json:
         print()
         show_rollout(client, rollout, as_json=False)
     if rollout.outcome != "ok":
-        raise typer.Exit(exit_code.FAILED)
+        raise typer.Exit(exit_codes.FAILED)
 
 
 def _section(title: str, rows: Sequence[dict[str, Any]], columns: dict[str, Column]) -> None:

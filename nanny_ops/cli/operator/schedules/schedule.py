@@ -8,8 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.maintenance import maintenance_option as drain
-from nanny_ops.cli.operator.maintenance import maintenance_view
+from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
@@ -47,13 +46,13 @@ def add(
     description: Description = None,
     offline: Offline = None,
     maintenance: Maintenance = None,
-    parallel: drain.Parallel = 2,
-    restart_containers: drain.RestartContainers = False,
-    with_local_disks: drain.WithLocalDisks = False,
-    allow_downtime: drain.AllowDowntime = False,
-    allow_quorum_loss: drain.AllowQuorumLoss = False,
-    ignore_services: drain.IgnoreServices = False,
-    migration_timeout: drain.MigrationTimeout = "2h",
+    parallel: maintenance_option.Parallel = 2,
+    restart_containers: maintenance_option.RestartContainers = False,
+    with_local_disks: maintenance_option.WithLocalDisks = False,
+    allow_downtime: maintenance_option.AllowDowntime = False,
+    allow_quorum_loss: maintenance_option.AllowQuorumLoss = False,
+    ignore_services: maintenance_option.IgnoreServices = False,
+    migration_timeout: maintenance_option.MigrationTimeout = "2h",
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
@@ -95,13 +94,13 @@ def change(
     description: Description = None,
     offline: Offline = None,
     maintenance: Maintenance = None,
-    parallel: drain.Parallel = 2,
-    restart_containers: drain.RestartContainers = False,
-    with_local_disks: drain.WithLocalDisks = False,
-    allow_downtime: drain.AllowDowntime = False,
-    allow_quorum_loss: drain.AllowQuorumLoss = False,
-    ignore_services: drain.IgnoreServices = False,
-    migration_timeout: drain.MigrationTimeout = "2h",
+    parallel: maintenance_option.Parallel = 2,
+    restart_containers: maintenance_option.RestartContainers = False,
+    with_local_disks: maintenance_option.WithLocalDisks = False,
+    allow_downtime: maintenance_option.AllowDowntime = False,
+    allow_quorum_loss: maintenance_option.AllowQuorumLoss = False,
+    ignore_services: maintenance_option.IgnoreServices = False,
+    migration_timeout: maintenance_option.MigrationTimeout = "2h",
     as_json: AsJson = False,
     **given: Any,
 ) -> None:

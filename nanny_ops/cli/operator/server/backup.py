@@ -7,13 +7,13 @@ from pathlib import Path
 
 from nanny_ops import __version__
 from nanny_ops.cli.operator.server.serve import bind
-from nanny_ops.control.admin import backup as service
+from nanny_ops.control.admin import backup
 from nanny_ops.control.admin.backup import DATA, DATABASE, Kind, Manifest
 from nanny_ops.control.app import open_database
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.copy import check_sqlite, copy_sqlite, postgres_environ
 from nanny_ops.control.playbooks.folder import Folders
-from nanny_ops.control.playbooks.store import playbook_run_store as playbook_run
+from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.machine.run import run
@@ -45,8 +45,8 @@ def make(settings: Settings, now: datetime) -> tuple[Path, list[Path]]:
         database = Path(scratch) / DATABASE[_kind(settings)]
         _copy(settings, database)
         manifest = Manifest(version=__version__, revision=_revision(settings), kind=_kind(settings), made_at=stamp(now))
-        created = service.pack(directory / service.file_name(now), manifest, database, settings.data_dir)
-    gone = service.surplus(directory, settings.backup_keep)
+        created = backup.pack(directory / backup.file_name(now), manifest, database, settings.data_dir)
+    gone = backup.surplus(directory, settings.backup_keep)
     for old in gone:
         old.unlink(missing_ok=True)
     return created, gone
@@ -61,7 +61,7 @@ def restore(settings: Settings, file: Path, *, force: bool) -> Manifest:
     settings.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".restoring-", dir=settings.data_dir) as scratch:
         tree = Path(scratch)
-        manifest = service.unpack(file, tree)
+        manifest = backup.unpack(file, tree)
         _fits(settings, manifest, file)
         if manifest.kind == "sqlite":
             _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
@@ -77,7 +77,7 @@ def _keep_from_running(settings: Settings) -> None:
     """Mark the open playbook runs as started: they may have run since the backup, and no run starts twice."""
     database, folders = open_database(settings), Folders(settings.data_dir / "playbooks")
     try:
-        run_ids = database.read_now(playbook_run.open_ids)
+        run_ids = database.read_now(playbook_run_store.open_ids)
     finally:
         database.close()
     for folder in map(folders.of, run_ids):

@@ -13,7 +13,7 @@ import typer
 
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.terminal.table import AsJson, show_one
-from nanny_ops.control.admin import certificate as service
+from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.control.admin.certificate import Pair
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.machine.run import run
@@ -60,7 +60,7 @@ def show(
 ) -> None:
     """Show the certificate, whoever issued it; JSON output includes the CA."""
     try:
-        description = service.describe((directory / "cert.pem").read_bytes())
+        description = admin_certificate.describe((directory / "cert.pem").read_bytes())
     except OSError as error:
         advice = "'nanny-ops certificate make --name HOST' makes one, and --directory names its folder"
         raise SettingsError(f"Cannot read {error.filename}: {error.strerror}; {advice}.") from error
@@ -90,7 +90,7 @@ class CertificateDirectory:
                 "all agents must then be given."
             )
         if authority is None:
-            authority = service.make_authority(at)
+            authority = admin_certificate.make_authority(at)
             messages.append("A new authority is created; all clients of this control plane need its ca.pem.")
             if not dry_run:
                 self._write("ca-key.pem", authority.key, 0o600)
@@ -100,7 +100,9 @@ class CertificateDirectory:
             messages.append(f"The certificate is reissued: {problem}.")
             if not dry_run:
                 present = self._read("cert.pem", "key.pem")
-                fresh = service.issue(authority, names or service.names_of(present.certificate if present else b""), at)
+                fresh = admin_certificate.issue(
+                    authority, names or admin_certificate.names_of(present.certificate if present else b""), at
+                )
                 self._write("key.pem", fresh.key, GROUP_READS)
                 # Include the authority, so that a user who confirms the fingerprint can also trust later certificates.
                 self._write("cert.pem", fresh.certificate + authority.certificate, 0o644)
@@ -112,10 +114,10 @@ class CertificateDirectory:
             if not names:
                 raise SettingsError(f"There is no certificate in {self.directory} yet; give --name.")
             return "there is none yet"
-        if not service.matches(present):
+        if not admin_certificate.matches(present):
             return "its key does not match"
-        wanted = names or service.names_of(present.certificate)
-        return service.get_renewal_reason(authority.certificate, present.certificate, wanted, at)
+        wanted = names or admin_certificate.names_of(present.certificate)
+        return admin_certificate.get_renewal_reason(authority.certificate, present.certificate, wanted, at)
 
     def _read(self, certificate: str, key: str) -> Pair | None:
         try:

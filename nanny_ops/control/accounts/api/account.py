@@ -7,10 +7,9 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Query, Request, Response
 
-from nanny_ops.control.accounts import account as service
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import account, users
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import user_store as store
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.accounts.store.user_store import User as Row
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.limit import admit
@@ -74,10 +73,10 @@ async def list_users(
     email: Annotated[str, Query(max_length=255, description="Only the account with this e-mail address")] = "",
 ) -> Listed[User]:
     """List accounts by e-mail address: admins of the installation see all, admins of a team those of their team."""
-    teams = service.reach(person)
+    teams = account.reach(person)
 
     def fetch(tx: Tx) -> tuple[list[User], int]:
-        found, total = store.page(tx, teams, paging.limit, paging.offset, email)
+        found, total = user_store.page(tx, teams, paging.limit, paging.offset, email)
         return [_shown(tx, person, user, control) for user in found], total
 
     return paging.of(*await control.database.read(fetch))
@@ -88,10 +87,10 @@ async def create_user(
     body: Annotated[NewUser, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control, response: Response
 ) -> User:
     """Create an account; needs the role admin."""
-    service.reach(person)
-    hashed = await asyncio.to_thread(people.hash_password, body.password)
+    account.reach(person)
+    hashed = await asyncio.to_thread(users.hash_password, body.password)
     created = await control.database.write(
-        lambda tx: service.to_response(tx, service.add(tx, person, body, hashed, control.clock()))
+        lambda tx: account.to_response(tx, account.add(tx, person, body, hashed, control.clock()))
     )
     response.headers["Location"] = f"/api/users/{created.id}"
     return created
@@ -100,7 +99,7 @@ async def create_user(
 @router.get("/{user_id}", responses=MISSING)
 async def get_user(user_id: str, person: AsPerson, control: Control) -> User:
     """Show one account."""
-    return await control.database.read(lambda tx: _shown(tx, person, service.visible(tx, person, user_id), control))
+    return await control.database.read(lambda tx: _shown(tx, person, account.visible(tx, person, user_id), control))
 
 
 @router.patch("/{user_id}", responses=PROTECTED_RESPONSES)
@@ -115,7 +114,7 @@ async def update_user(
     """Change the role or name of an account, or disable or enable it; idempotent."""
 
     def step(tx: Tx) -> tuple[User, bool]:
-        found, changed = service.change(tx, person, user_id, body, control.clock())
+        found, changed = account.change(tx, person, user_id, body, control.clock())
         return _shown(tx, person, found, control, ends=end_left_behind), changed
 
     found, changed = await control.database.write(step)
@@ -137,13 +136,13 @@ async def set_user_password(
     if user.id == person.id:
         admit(request.scope, control.limits.hit(LOGIN, "login-account", user.email))
         if person.scopes is not None or not await asyncio.to_thread(
-            people.is_password, user.password_hash, body.current
+            users.is_password, user.password_hash, body.current
         ):
             raise Forbidden("The current password is wrong.")
-    if await asyncio.to_thread(people.is_password, user.password_hash, body.password):
+    if await asyncio.to_thread(users.is_password, user.password_hash, body.password):
         return PasswordAnswer(changed=False)
-    hashed = await asyncio.to_thread(people.hash_password, body.password)
-    await control.database.write(lambda tx: service.set_password(tx, person, user.id, hashed, control.clock()))
+    hashed = await asyncio.to_thread(users.hash_password, body.password)
+    await control.database.write(lambda tx: account.set_password(tx, person, user.id, hashed, control.clock()))
     rights_changed(control, user.id)
     return PasswordAnswer(changed=True)
 
@@ -155,9 +154,9 @@ async def delete_user(
     """Delete an account and its tokens for automation, and name what it leaves behind; the audit log stays."""
 
     def step(tx: Tx) -> User:
-        shown = service.to_response(tx, service.visible(tx, person, user_id))
-        service.remove(tx, person, user_id, control.clock())
-        return service.with_left_behind(tx, person, shown, control.clock(), ends=end_left_behind)
+        shown = account.to_response(tx, account.visible(tx, person, user_id))
+        account.remove(tx, person, user_id, control.clock())
+        return account.with_left_behind(tx, person, shown, control.clock(), ends=end_left_behind)
 
     removed = await control.database.write(step)
     rights_changed(control, removed.id)
@@ -168,19 +167,19 @@ async def delete_user(
 @router.post("/{user_id}/end-left-behind", responses=MISSING)
 async def end_left_behind_of_user(user_id: str, person: AsPerson, control: Control) -> list[LeftBehind]:
     """Revoke the tokens of machines and pause the schedules that an account, also a deleted one, has left behind."""
-    ended = await control.database.write(lambda tx: service.end_left_behind(tx, person, user_id, control.clock()))
+    ended = await control.database.write(lambda tx: account.end_left_behind(tx, person, user_id, control.clock()))
     forget_tokens(control, ended)
     return ended
 
 
 def _shown(tx: Tx, person: Person, user: Row, control: State, *, ends: bool = False) -> User:
-    return service.with_left_behind(tx, person, service.to_response(tx, user), control.clock(), ends=ends)
+    return account.with_left_behind(tx, person, account.to_response(tx, user), control.clock(), ends=ends)
 
 
 def _resolve_user_id(tx: Tx, person: Person, user_id: str) -> Row:
     if user_id != person.id:
-        return service.visible(tx, person, user_id)
-    own = store.get(tx, person.id)
+        return account.visible(tx, person, user_id)
+    own = user_store.get(tx, person.id)
     if own is None:
         raise NotFound("This account was removed.")
     return own

@@ -6,8 +6,8 @@ from typing import Annotated, Any
 from fastapi import Query
 from fastapi.responses import StreamingResponse
 
-from nanny_ops.control.accounts import audit as service
-from nanny_ops.control.accounts.store import audit_store as store
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control
@@ -37,19 +37,17 @@ async def list_audit_entries(
 ) -> Listed[AuditEntry]:
     """List audit entries, newest first; all filters must match. Admins of a team see the entries of their team."""
     filters = {"action": action, "actor": actor, "object": resource, "since": _micros(since), "until": _micros(until)}
-    wanted = service.visible_entries(person, **filters)
-    found, total = await control.database.read(lambda tx: store.page(tx, wanted, paging.limit, paging.offset))
-    return paging.of([service.to_response(row) for row in found], total)
+    wanted = audit.visible_entries(person, **filters)
+    found, total = await control.database.read(lambda tx: audit_store.page(tx, wanted, paging.limit, paging.offset))
+    return paging.of([audit.to_response(row) for row in found], total)
 
 
 @router.get("/export", response_class=StreamingResponse, responses=LINES)
 async def export_audit_log(person: AsPerson, control: Control) -> StreamingResponse:
     """Export all entries with their hashes, oldest first. Keep the export elsewhere to detect later manipulation."""
-    wanted = service.visible_entries(person)
+    wanted = audit.visible_entries(person)
     headers = {"Cache-Control": "no-store"}
-    return StreamingResponse(
-        service.lines(control.database, wanted), headers=headers, media_type="application/x-ndjson"
-    )
+    return StreamingResponse(audit.lines(control.database, wanted), headers=headers, media_type="application/x-ndjson")
 
 
 def _micros(text: str | None) -> int | None:

@@ -10,7 +10,7 @@ from fastapi import APIRouter, Depends, Query, Request, Response
 from fastapi.responses import RedirectResponse
 from pydantic import BaseModel, Field
 
-from nanny_ops.control.accounts import identity as identities
+from nanny_ops.control.accounts import identity as account_identity
 from nanny_ops.control.accounts import sessions
 from nanny_ops.control.accounts.api.user import set_session_cookie
 from nanny_ops.control.http import browser
@@ -95,7 +95,7 @@ async def get_auth_config(request: Request, control: Control) -> AuthConfig:
 )
 async def login_as_developer(body: DeveloperLogin, control: Control) -> dict[str, Any]:
     """Sign in without a password, in development only; an unknown address becomes an operator."""
-    user = await control.database.write(lambda tx: identities.sign_in_developer(tx, body.email, control.clock()))
+    user = await control.database.write(lambda tx: account_identity.sign_in_developer(tx, body.email, control.clock()))
     return sessions.begin(control.sessions.keyring, user.id, control.clock())
 
 
@@ -170,7 +170,7 @@ async def finish_single_sign_on(
     browser.set_cookie(request, cookie, "", 0)
     attempt = oidc.Attempt(**kept)
     identity = await oidc.identify(control.settings, attempt, code, now)
-    user = await control.database.write(lambda tx: identities.sign_in(tx, control.settings, identity, now))
+    user = await control.database.write(lambda tx: account_identity.sign_in(tx, control.settings, identity, now))
     if isinstance(user, str):
         return _refuse(attempt.target, user)
     tokens = sessions.begin(control.sessions.keyring, user.id, now)

@@ -5,9 +5,9 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Query
 
-from nanny_ops.control.accounts import tokens as service
+from nanny_ops.control.accounts import tokens
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import token_store as store
+from nanny_ops.control.accounts.store import token_store
 from nanny_ops.control.accounts.tokens import FLEET, OWN
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router_loader import Router
@@ -55,8 +55,8 @@ async def create_enrollment_token(
     body: Annotated[NewEnrollmentToken, Body(openapi_examples=FLEET_EXAMPLES)], person: AsPerson, control: Control
 ) -> TokenIssued:
     """Create a token for unattended enrolment; its secret is shown only once. Needs operator."""
-    created = await control.database.write(lambda tx: service.add_enrollment(tx, person, body, control.clock()))
-    return service.issued(created, control.clock())
+    created = await control.database.write(lambda tx: tokens.add_enrollment(tx, person, body, control.clock()))
+    return tokens.issued(created, control.clock())
 
 
 @router.get("/enrollment-tokens")
@@ -78,8 +78,8 @@ async def create_token(
     body: Annotated[NewToken, Body(openapi_examples=OWN_EXAMPLES)], person: AsPerson, control: Control
 ) -> TokenIssued:
     """Create a token for your automation or for an agent; its secret is shown only once."""
-    created = await control.database.write(lambda tx: service.add(tx, person, body, control.clock()))
-    return service.issued(created, control.clock())
+    created = await control.database.write(lambda tx: tokens.add(tx, person, body, control.clock()))
+    return tokens.issued(created, control.clock())
 
 
 @router.get("/tokens")
@@ -99,16 +99,16 @@ async def revoke_token(token_id: str, person: AsPerson, control: Control) -> Tok
 async def _page(
     person: Person, control: Control, paging: Paging, kinds: tuple[str, ...], name: str, id_prefix: str
 ) -> Listed[Token]:
-    seen = service.visible(person, kinds)
+    seen = tokens.visible(person, kinds)
     found, total = await control.database.read(
-        lambda tx: store.page(tx, seen, paging.limit, paging.offset, name, id_prefix)
+        lambda tx: token_store.page(tx, seen, paging.limit, paging.offset, name, id_prefix)
     )
-    return paging.of([service.to_response(token, control.clock()) for token in found], total)
+    return paging.of([tokens.to_response(token, control.clock()) for token in found], total)
 
 
 async def _revoke(person: Person, control: Control, token_id: str, kinds: tuple[str, ...]) -> Token:
-    ended = await control.database.write(lambda tx: service.revoke(tx, person, token_id, kinds, control.clock()))
+    ended = await control.database.write(lambda tx: tokens.revoke(tx, person, token_id, kinds, control.clock()))
     control.sessions.forget(ended.id)
     if ended.agent_id is not None:
         control.streams.close_subject(ended.agent_id)  # a client with another valid token reconnects at once
-    return service.to_response(ended, control.clock())
+    return tokens.to_response(ended, control.clock())

@@ -6,10 +6,9 @@ from typing import Annotated, Any
 from fastapi import Form, Request
 from pydantic import BaseModel, Field
 
-from nanny_ops.control.accounts import sessions, tickets, tokens
-from nanny_ops.control.accounts import users as service
+from nanny_ops.control.accounts import sessions, tickets, tokens, users
 from nanny_ops.control.accounts.keyring import SESSION_IDLE
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import count_request
 from nanny_ops.control.http.limit import add_quota_headers, admit
@@ -100,12 +99,12 @@ async def get_current_user(request: Request, person: AsPerson, control: Control)
     """Show your own account, and in the headers your general rate limit; this request does not count."""
     limit = per_minute(control.settings.rate_limit_requests)
     add_quota_headers(request.scope, control.limits.peek(limit, "general", person.id))
-    user = await control.database.read(lambda tx: users.get(tx, person.id))
+    user = await control.database.read(lambda tx: user_store.get(tx, person.id))
     assert user is not None  # noqa: S101  the session has just found it
     teams = [
         {"id": team, "name": person.team_names.get(team, team), "role": role} for team, role in person.roles.items()
     ]
-    return {**service.to_response(user), "roles": dict(person.roles), "teams": teams, "is_admin": person.is_admin}
+    return {**users.to_response(user), "roles": dict(person.roles), "teams": teams, "is_admin": person.is_admin}
 
 
 @router.post("/auth/logout", response_model=Accepted)
@@ -115,7 +114,7 @@ async def logout(request: Request, current: AsSession, control: Control) -> dict
     if person.token_id:
         await control.database.write(lambda tx: tokens.sign_out(tx, person.token_id, control.clock()))
     else:
-        await control.database.write(lambda tx: service.sign_out(tx, claims, control.clock()))
+        await control.database.write(lambda tx: users.sign_out(tx, claims, control.clock()))
     control.sessions.forget(person.id)
     if browser.session_token(request) == await token_of(request):
         browser.set_cookie(request, browser.host_cookie(request), "", 0)
@@ -152,13 +151,13 @@ def set_session_cookie(request: Request, user_id: str, began: datetime, session_
     browser.set_cookie(request, browser.host_cookie(request), token, seconds)
 
 
-def _session(control: Control, user: users.User, began: datetime) -> dict[str, Any]:
+def _session(control: Control, user: user_store.User, began: datetime) -> dict[str, Any]:
     """Return tokens issued at the start of the sign-in, so that a password change during the check ends the session."""
     return sessions.begin(control.sessions.keyring, user.id, began)
 
 
-async def _authenticate(request: Request, control: Control, peer: str, email: str, password: str) -> users.User:
+async def _authenticate(request: Request, control: Control, peer: str, email: str, password: str) -> user_store.User:
     admit(request.scope, control.limits.hit(LOGIN, "login-address", peer))
     admit(request.scope, control.limits.hit(LOGIN, "login-account", email.lower()))
     set_caller(request, None)
-    return await service.authenticate(control.database, email, password, control.clock())
+    return await users.authenticate(control.database, email, password, control.clock())

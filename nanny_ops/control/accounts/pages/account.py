@@ -4,11 +4,11 @@ from typing import Annotated
 
 from fastapi import Form, Response
 
-from nanny_ops.control.accounts.api import account as api
+from nanny_ops.control.accounts.api import account as account_api
 from nanny_ops.control.accounts.api.user import set_session_cookie
 from nanny_ops.control.accounts.users import MIN_PASSWORD_LENGTH, ROLES
 from nanny_ops.control.admin import left_behind
-from nanny_ops.control.admin.api import team as teams
+from nanny_ops.control.admin.api import team as team_api
 from nanny_ops.control.console.form_values import read_record
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
@@ -23,7 +23,7 @@ Text = Annotated[str, Form(max_length=1024)]
 @router.get("/users")
 async def show_users(visit: AsVisit, paging: Paging) -> Response:
     """List the accounts that the person manages."""
-    users = await api.list_users(visit.person, visit.control, paging)
+    users = await account_api.list_users(visit.person, visit.control, paging)
     left = await visit.control.database.read(lambda tx: left_behind.find(tx, visit.person, visit.now))
     emails = {user.id: user.email for user in users.items}
     return visit.render("account_list.html", users=users, left_behind=left, emails=emails, **CHOICES)
@@ -33,8 +33,8 @@ async def show_users(visit: AsVisit, paging: Paging) -> Response:
 async def add_user(visit: AsVisit, team_id: Text = "") -> Response:
     """Create an account in one team; the role admin without a team would mean the whole installation."""
     team = visit.person.team_for("admin", named=team_id)
-    body = await read_record(visit, api.NewUser, "email", "name", "role", "password", team_id=team)
-    user = await api.create_user(body, visit.person, visit.control, Response())
+    body = await read_record(visit, account_api.NewUser, "email", "name", "role", "password", team_id=team)
+    user = await account_api.create_user(body, visit.person, visit.control, Response())
     return visit.redirect("/console/users", f"User {user.email} added.")
 
 
@@ -43,7 +43,7 @@ async def show_user(visit: AsVisit, user_id: str) -> Response:
     """Show an account with its roles."""
     if user_id == visit.person.id:
         return visit.redirect("/console/account")
-    user = await api.get_user(user_id, visit.person, visit.control)
+    user = await account_api.get_user(user_id, visit.person, visit.control)
     return visit.render(
         "account.html", user=user, left_behind=user.left_behind, emails={user.id: user.email}, **CHOICES
     )
@@ -52,25 +52,25 @@ async def show_user(visit: AsVisit, user_id: str) -> Response:
 @router.post("/users/{user_id}")
 async def change_user(visit: AsVisit, user_id: str) -> Response:
     """Change the name or a role, or disable or enable the account."""
-    body = await read_record(visit, api.UserUpdate, "name", "role", "team_id", "disabled")
-    user = await api.update_user(user_id, body, visit.person, visit.control)
+    body = await read_record(visit, account_api.UserUpdate, "name", "role", "team_id", "disabled")
+    user = await account_api.update_user(user_id, body, visit.person, visit.control)
     return visit.back(f"User saved.{_hint(user.left_behind)}")
 
 
 @router.post("/users/{user_id}/leave")
 async def remove_from_team(visit: AsVisit, user_id: str, team_id: Text) -> Response:
     """Take an account out of a team."""
-    member = await teams.remove_team_member(team_id, user_id, visit.person, visit.control)
+    member = await team_api.remove_team_member(team_id, user_id, visit.person, visit.control)
     return visit.back(f"Removed from the team.{_hint(member.left_behind)}")
 
 
 @router.post("/users/{user_id}/password")
 async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> Response:
     """Set a password, which ends the account's sessions; this browser stays signed in."""
-    body = await read_record(visit, api.PasswordUpdate, "password", "current")
+    body = await read_record(visit, account_api.PasswordUpdate, "password", "current")
     if repeated != body.password:
         raise ValidationFailed("The two passwords differ; type both again.", field="repeated")
-    response = await api.set_user_password(visit.request, user_id, body, visit.person, visit.control)
+    response = await account_api.set_user_password(visit.request, user_id, body, visit.person, visit.control)
     if not response.changed:
         return visit.back("This is the password already; nothing was changed.")
     if user_id != visit.person.id:
@@ -82,14 +82,14 @@ async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> 
 @router.post("/users/{user_id}/delete")
 async def remove_user(visit: AsVisit, user_id: str) -> Response:
     """Delete an account."""
-    user = await api.delete_user(user_id, visit.person, visit.control)
+    user = await account_api.delete_user(user_id, visit.person, visit.control)
     return visit.redirect("/console/users", f"User {user.email} deleted.{_hint(user.left_behind)}")
 
 
 @router.post("/users/{user_id}/end-left-behind")
 async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
     """Revoke the tokens and pause the schedules that an account has left behind."""
-    await api.end_left_behind_of_user(user_id, visit.person, visit.control)
+    await account_api.end_left_behind_of_user(user_id, visit.person, visit.control)
     return visit.back("The tokens are revoked and the schedules paused.")
 
 

@@ -4,10 +4,11 @@ from datetime import date, datetime, time
 
 from fastapi import Response
 
-from nanny_ops.control.accounts.api import audit as api
+from nanny_ops.control.accounts.api import audit as audit_api
 from nanny_ops.control.accounts.api.audit import Word
-from nanny_ops.control.accounts.store import user_store as users
-from nanny_ops.control.console import mention, view
+from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.console import mention
+from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.http.page import Paging
 from nanny_ops.errors import ValidationFailed
@@ -27,8 +28,10 @@ async def show_audit_log(
     until: Word = "",
 ) -> Response:
     """List entries, newest first; ``actor`` is an id or an e-mail address, and the two days are included."""
-    user = await visit.control.database.read(lambda tx: users.by_email(tx, actor.strip())) if "@" in actor else None
-    entries = await api.list_audit_entries(
+    user = (
+        await visit.control.database.read(lambda tx: user_store.by_email(tx, actor.strip())) if "@" in actor else None
+    )
+    entries = await audit_api.list_audit_entries(
         visit.person,
         visit.control,
         paging,
@@ -46,7 +49,9 @@ async def show_audit_log(
 def _instant(visit: Visit, day: str, moment: time) -> str | None:
     try:
         return (
-            datetime.combine(date.fromisoformat(day), moment, view.zone_of(visit.request)).isoformat() if day else None
+            datetime.combine(date.fromisoformat(day), moment, console_view.zone_of(visit.request)).isoformat()
+            if day
+            else None
         )
     except ValueError:
         raise ValidationFailed(f"'{day}' is not a date; write it like 2026-01-31.") from None

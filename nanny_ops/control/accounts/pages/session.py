@@ -7,7 +7,7 @@ from fastapi import Form, Query, Request, Response
 from fastapi.responses import RedirectResponse
 
 from nanny_ops.control.accounts.api.user import sign_in_browser, sign_out_browser
-from nanny_ops.control.console import view
+from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import TEAM_COOKIE, AsVisit, make_router
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.state import state_of
@@ -28,7 +28,7 @@ async def show_sign_in(request: Request, target: Annotated[str, Query(alias="nex
         "refusal": cause["message"] if cause else browser.SIGN_IN_ERRORS.get(error),
         "address": (settings.public_url or str(request.base_url)).rstrip("/"),
     }
-    return view.render(request, None, "session.html", values)
+    return console_view.render(request, None, "session.html", values)
 
 
 @router.post("/sign-in")
@@ -53,7 +53,7 @@ async def sign_out(visit: AsVisit) -> Response:
 @router.post("/theme")
 async def set_theme(visit: AsVisit, theme: Annotated[Literal["system", "light", "dark"], Form()]) -> Response:
     """Choose the colors."""
-    browser.set_cookie(visit.request, view.THEME_COOKIE, theme, YEAR)
+    browser.set_cookie(visit.request, console_view.THEME_COOKIE, theme, YEAR)
     return visit.back()
 
 

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 
 from fastapi import Header, Query, Request
 
-from nanny_ops.control.activity import event as service
+from nanny_ops.control.activity import event as activity_event
 from nanny_ops.control.events.fleet_events import KINDS, TOPIC, subject
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.page import Listed, Paging
@@ -39,7 +39,7 @@ async def list_events(
     """List events, newest first; ``seq`` gives their order and the position from which the stream resumes."""
     check_choice("kind", kind, [*sorted({kind.partition(".")[0] for kind in KINDS}), *KINDS])
     found, total = await control.database.read(
-        lambda tx: service.page(tx, person, page.limit, page.offset, kind, about, after)
+        lambda tx: activity_event.page(tx, person, page.limit, page.offset, kind, about, after)
     )
     return page.of(found, total)
 
@@ -63,7 +63,7 @@ async def stream_events(
     seen = position_of(last_event_id)
     opened = control.streams.open(peer, person.id, seen)
     control.streams.share(opened, person.id, [subject(team) for team in person.teams], (TOPIC,))
-    missed = await control.database.read(lambda tx: service.missed(tx, person, seen))
+    missed = await control.database.read(lambda tx: activity_event.missed(tx, person, seen))
     frames = [(item.seq, data) for item in missed.items if (data := opened.encode(item.seq, item.payload)) is not None]
     if missed.gap is not None:
         frames = [(0, with_id(notice(missed.gap), missed.upto)), *frames]

@@ -17,7 +17,7 @@ from msgspec import to_builtins
 from starlette.types import Send
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.activity import watch as service
+from nanny_ops.control.activity import watch
 from nanny_ops.control.activity.api.event import PER_PERSON
 from nanny_ops.control.activity.watch import PAST_END, Noun, Reader
 from nanny_ops.control.http.limit import add_quota_headers
@@ -27,7 +27,7 @@ from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, Control, Peer, State, outputs_of, person
 from nanny_ops.control.http.streams import HEADERS, PING, SHARED_LIFETIME, Stream, StreamResponse, greeting
 from nanny_ops.control.orders.api.realtime import STREAM, position_of
-from nanny_ops.control.patching import result as results
+from nanny_ops.control.patching import result
 from nanny_ops.control.support.limit import Quota
 from nanny_ops.errors import NannyError, RateLimited
 from nanny_ops.protocol.realtime import HEARTBEAT, RETRY_MS
@@ -120,7 +120,7 @@ async def stream_playbook_run(run_id: str, follower: AsFollower) -> Response:
 async def report_steps(operation_id: str, body: JobSteps, agent: AsAgent, control: Control) -> Response:
     """Store all steps of a running job so far, for its event stream."""
     await control.database.write(
-        lambda tx: results.report_steps(tx, agent, operation_id, body.steps, control.clock()), durable=False
+        lambda tx: result.report_steps(tx, agent, operation_id, body.steps, control.clock()), durable=False
     )
     return Response(status_code=204)
 
@@ -130,7 +130,7 @@ async def follow(follower: Follower, noun: Noun, key: str) -> Response:
     control, person = follower.control, follower.person
     position = position_of(follower.last_event_id) or 0
     position = 0 if position > PAST_END else position  # no event has such a number
-    await control.database.read(lambda tx: service.read(tx, person, noun, key, PAST_END, control.clock()))
+    await control.database.read(lambda tx: watch.read(tx, person, noun, key, PAST_END, control.clock()))
     if position >= PAST_END:
         return Response(status_code=204)
     if control.streams.owned(person.id) >= PER_PERSON:

@@ -10,8 +10,8 @@ from nanny_ops.control.console.navigation import entries_for
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.pages.guest import all_guests
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.orders.store import order_store
 
 router = make_router()
 #: Results of each kind, and the characters from which a text with a hyphen may be the id of an order.
@@ -35,7 +35,7 @@ async def find(visit: AsVisit, q: str = "") -> list[Hit]:
     hits = [Hit(label, "Page", url) for label, url in pages if text in label.casefold()]
     if not text:
         return hits
-    nodes, _ = await read(lambda tx: proxmox.node_page(tx, teams, SHOWN, 0, name=text, gone=False))
+    nodes, _ = await read(lambda tx: proxmox_store.node_page(tx, teams, SHOWN, 0, name=text, gone=False))
     hits += [Hit(short(node.name), "Node", f"/console/nodes/{node.id}") for node in nodes]
     found = guest_search.find(await all_guests(visit, rated=False), guest_search.GuestQuery(q=text))
     for guest in (entry.guest for entry in found[:SHOWN]):
@@ -43,7 +43,7 @@ async def find(visit: AsVisit, q: str = "") -> list[Hit]:
     if len(found) > SHOWN:
         hits.append(Hit(f"All {len(found):,} matching guests", "List", f"/console/guests?{urlencode({'q': text})}"))
     if not hits and "-" in text and len(text) >= MIN_ID_LENGTH:
-        orders, _ = await read(lambda tx: operations.page(tx, None, teams, SHOWN, 0, id=text))
+        orders, _ = await read(lambda tx: order_store.page(tx, None, teams, SHOWN, 0, id=text))
         hits += [Hit(order.id, "Order", f"/console/orders/{order.id}") for order in orders]
     return sorted(hits, key=lambda hit: hit.label.casefold() != text)
 

@@ -5,7 +5,7 @@ from typing import Annotated
 from fastapi import Body
 from pydantic import BaseModel, StrictInt
 
-from nanny_ops.control.admin import runtime_setting as service
+from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.admin.runtime_setting import RuntimeSetting
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
 from nanny_ops.control.http.router_loader import Router
@@ -53,7 +53,7 @@ async def get_config(control: Control) -> PublicConfig:
 @router.get("/settings")
 async def list_settings(person: AsPerson, control: Control) -> list[RuntimeSetting]:
     """List the settings that can change at run time; needs the role admin."""
-    return service.describe(person, control.settings)
+    return runtime_setting.describe(person, control.settings)
 
 
 @router.patch("/settings", responses={409: {"description": "Set in the configuration file or the environment"}})
@@ -63,6 +63,8 @@ async def update_settings(
     control: Control,
 ) -> list[RuntimeSetting]:
     """Change settings, all or none; null restores the default. For admins of the installation."""
-    await control.database.write(lambda tx: service.change(tx, person, control.settings, values, control.clock()))
-    await service.refresh(control.database, control.settings)
-    return service.describe(person, control.settings)
+    await control.database.write(
+        lambda tx: runtime_setting.change(tx, person, control.settings, values, control.clock())
+    )
+    await runtime_setting.refresh(control.database, control.settings)
+    return runtime_setting.describe(person, control.settings)

@@ -6,10 +6,10 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Query, Response
 
-from nanny_ops.control.accounts import team_key as keys
+from nanny_ops.control.accounts import team_key
 from nanny_ops.control.accounts.api.account import EndLeftBehind, forget_tokens, rights_changed
-from nanny_ops.control.accounts.store import team_store as store
-from nanny_ops.control.admin import team as service
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router_loader import Router
@@ -92,7 +92,7 @@ async def list_teams(
 ) -> Listed[Team]:
     """List your teams by name; admins of the installation see all teams."""
     return paging.of(
-        *await control.database.read(lambda tx: service.page(tx, person, paging.limit, paging.offset, name))
+        *await control.database.read(lambda tx: admin_team.page(tx, person, paging.limit, paging.offset, name))
     )
 
 
@@ -103,8 +103,8 @@ async def create_team(
     """Create a team. Needs an admin of the installation, signed in with a password."""
 
     def step(tx: Tx) -> tuple[TeamDetail, list[str]]:
-        created = service.add(tx, person, body, control.clock())
-        return service.detail(tx, person, created, control.clock()), store.viewer_ids(tx, created.id)
+        created = admin_team.add(tx, person, body, control.clock())
+        return admin_team.detail(tx, person, created, control.clock()), team_store.viewer_ids(tx, created.id)
 
     created, people = await control.database.write(step)
     _teams_changed(control, people)
@@ -116,7 +116,7 @@ async def create_team(
 async def get_team(team_id: str, person: AsPerson, control: Control) -> TeamDetail:
     """Show a team, by its id or name, with counts of its content."""
     return await control.database.read(
-        lambda tx: service.detail(tx, person, service.visible(tx, person, team_id), control.clock())
+        lambda tx: admin_team.detail(tx, person, admin_team.visible(tx, person, team_id), control.clock())
     )
 
 
@@ -127,8 +127,8 @@ async def rename_team(
     """Rename a team; its id stays the same."""
 
     def step(tx: Tx) -> TeamDetail:
-        found = service.rename(tx, person, team_id, body, control.clock())
-        return service.detail(tx, person, found, control.clock())
+        found = admin_team.rename(tx, person, team_id, body, control.clock())
+        return admin_team.detail(tx, person, found, control.clock())
 
     renamed = await control.database.write(step)
     _teams_changed(control)
@@ -147,9 +147,9 @@ async def delete_team(
     """Delete an empty team; its entries in the audit log are kept."""
 
     def step(tx: Tx) -> tuple[Team, list[str]]:
-        people = store.viewer_ids(tx, service.visible(tx, person, team_id).id)
-        gone = service.remove(tx, person, team_id, outputs_of(control), control.clock(), purge=purge)
-        return service.to_response(person, gone), people
+        people = team_store.viewer_ids(tx, admin_team.visible(tx, person, team_id).id)
+        gone = admin_team.remove(tx, person, team_id, outputs_of(control), control.clock(), purge=purge)
+        return admin_team.to_response(person, gone), people
 
     removed, people = await control.database.write(step)
     _teams_changed(control, people)
@@ -160,7 +160,7 @@ async def delete_team(
 async def list_team_members(team_id: str, person: AsPerson, control: Control, paging: Paging) -> Listed[Member]:
     """List the members of a team by e-mail address; needs the role admin in it."""
     return paging.of(
-        *await control.database.read(lambda tx: service.members(tx, person, team_id, paging.limit, paging.offset))
+        *await control.database.read(lambda tx: admin_team.members(tx, person, team_id, paging.limit, paging.offset))
     )
 
 
@@ -174,7 +174,7 @@ async def set_team_member(
 ) -> Member:
     """Set the role of an account in a team; ``user_id`` may be its e-mail address. Idempotent."""
     found, changed = await control.database.write(
-        lambda tx: service.set_member(tx, person, team_id, user_id, body, control.clock())
+        lambda tx: admin_team.set_member(tx, person, team_id, user_id, body, control.clock())
     )
     if changed:
         rights_changed(control, found.user_id)
@@ -187,7 +187,7 @@ async def remove_team_member(
 ) -> Member:
     """Remove an account from a team, and name what it leaves behind there; its other teams stay the same."""
     found = await control.database.write(
-        lambda tx: service.remove_member(tx, person, team_id, user_id, control.clock(), ends=end_left_behind)
+        lambda tx: admin_team.remove_member(tx, person, team_id, user_id, control.clock(), ends=end_left_behind)
     )
     rights_changed(control, found.user_id)
     forget_tokens(control, found.left_behind)
@@ -197,16 +197,18 @@ async def remove_team_member(
 @router.get("/teams/{team_id}/ssh-key", responses=KEYS)
 async def get_team_key(team_id: str, person: AsPerson, control: Control) -> TeamKey:
     """Show the SSH key for playbooks of a team; it is created on first use. Needs the role admin."""
-    found = await control.database.read(lambda tx: keys.get_public_key(tx, person, team_id, control.settings))
+    found = await control.database.read(lambda tx: team_key.get_public_key(tx, person, team_id, control.settings))
     if found is not None:
         return found
-    return await control.database.write(lambda tx: keys.make(tx, person, team_id, control.clock()))
+    return await control.database.write(lambda tx: team_key.make(tx, person, team_id, control.clock()))
 
 
 @router.post("/teams/{team_id}/ssh-key", status_code=201, responses=RENEWED)
 async def renew_team_key(team_id: str, person: AsPerson, control: Control) -> TeamKey:
     """Replace the SSH key of a team; machines that only have the old key cannot be reached any more."""
-    return await control.database.write(lambda tx: keys.renew(tx, person, team_id, control.settings, control.clock()))
+    return await control.database.write(
+        lambda tx: team_key.renew(tx, person, team_id, control.settings, control.clock())
+    )
 
 
 @router.put("/agents/{agent_id}/team", responses=MOVED)
@@ -216,7 +218,7 @@ async def move_agent(
     """Move an agent to another team, with all data about its machine and guests; idempotent."""
 
     def step(tx: Tx) -> AgentsMoved:
-        result = service.move(tx, person, agent_id, body, control.clock())
+        result = admin_team.move(tx, person, agent_id, body, control.clock())
         return AgentsMoved(team_id=person.team_named(body.team_id), agent_ids=result)
 
     moved = await control.database.write(step)

@@ -12,7 +12,7 @@ from nanny_ops.control.db.tables.corpus import corpus_documents
 from nanny_ops.control.db.tables.patch import patch_batches
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.tables.thread import runs
-from nanny_ops.control.events.store import event_store as event
+from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.operation import ENDED, OPEN
 
 #: Tables whose rows are deleted with their operation; a reference from any other table keeps the operation.
@@ -64,7 +64,7 @@ def drop(tx: Tx, ids: Collection[str]) -> None:
     """Delete operations with the rows that belong to them."""
     for table in OWNED_TABLES:
         tx.connection.execute(delete(table).where(table.c.operation_id.in_(ids)))
-    event.delete_for_orders(tx, ids)
+    event_store.delete_for_orders(tx, ids)
     tx.connection.execute(delete(operations).where(operations.c.id.in_(ids)))
 
 

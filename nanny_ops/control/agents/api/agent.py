@@ -5,9 +5,8 @@ from typing import Annotated, Any
 
 from fastapi import Query, Response
 
-from nanny_ops.control.agents import agent_service as service
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents.store import agent_store as store
+from nanny_ops.control.agents import agent_service, policies
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
@@ -34,8 +33,8 @@ async def get_agent_status(agent_id: str, caller: AsAnyone, control: Control) ->
     now = control.clock()
 
     def fetch(tx: Tx) -> AgentStatus:
-        found = service.seen_by(tx, caller, agent_id)
-        return service.status(found, now, service.duplicated(tx, [found], now).get(found.id))
+        found = agent_service.seen_by(tx, caller, agent_id)
+        return agent_service.status(found, now, agent_service.duplicated(tx, [found], now).get(found.id))
 
     return await control.database.read(fetch)
 
@@ -43,7 +42,7 @@ async def get_agent_status(agent_id: str, caller: AsAnyone, control: Control) ->
 @router.post("/api/agent-policy", status_code=204, response_class=Response, responses=FLAT)
 async def report_agent_policy(body: PolicyReport, agent: AsAgent, control: Control) -> Response:
     """Store the current policy of the agent's machine; readings repeat it from time to time."""
-    await control.database.write(lambda tx: policy.ingest(tx, agent, body, control.clock()))
+    await control.database.write(lambda tx: policies.ingest(tx, agent, body, control.clock()))
     return Response(status_code=204)
 
 
@@ -58,7 +57,7 @@ async def list_agents(
     """List the agents of your teams by name, including revoked ones."""
 
     def fetch(tx: Tx) -> tuple[list[wire.Agent], int]:
-        found, total = store.page(tx, person.teams, paging.limit, paging.offset, hostname, id_prefix)
+        found, total = agent_store.page(tx, person.teams, paging.limit, paging.offset, hostname, id_prefix)
         return _shown(tx, found, control), total
 
     return paging.of(*await control.database.read(fetch))
@@ -69,8 +68,8 @@ async def get_agent(agent_id: str, person: AsPerson, control: Control) -> AgentD
     """Show an agent with its last reported local policy; ``null`` if it has reported none."""
 
     def fetch(tx: Tx) -> AgentDetail:
-        found = service.seen_by(tx, person, agent_id)
-        return AgentDetail(**vars(_shown(tx, [found], control)[0]), policy=policy.get_policy(tx, found))
+        found = agent_service.seen_by(tx, person, agent_id)
+        return AgentDetail(**vars(_shown(tx, [found], control)[0]), policy=policies.get_policy(tx, found))
 
     return await control.database.read(fetch)
 
@@ -79,7 +78,7 @@ async def get_agent(agent_id: str, person: AsPerson, control: Control) -> AgentD
 async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
     """Revoke an agent: all its tokens get status 403 and its streams are closed."""
     found = await control.database.write(
-        lambda tx: _shown(tx, [service.revoke(tx, person, agent_id, control.clock())], control)
+        lambda tx: _shown(tx, [agent_service.revoke(tx, person, agent_id, control.clock())], control)
     )
     control.sessions.forget(agent_id)
     control.streams.close_owner(agent_id)  # also those that are not subscribed yet
@@ -93,7 +92,7 @@ async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wir
 async def confirm_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
     """Let a duplicate get orders again; it is flagged anew if its clone still runs. Needs the role operator."""
     found = await control.database.write(
-        lambda tx: _shown(tx, [service.confirm(tx, person, agent_id, control.clock())], control)
+        lambda tx: _shown(tx, [agent_service.confirm(tx, person, agent_id, control.clock())], control)
     )
     return found[0]
 
@@ -109,9 +108,9 @@ async def resume_agent(agent_id: str, person: AsPerson, control: Control) -> wir
 
 def _shown(tx: Tx, found: Sequence[Agent], control: State) -> list[wire.Agent]:
     now = control.clock()
-    doubled, unread = service.duplicated(tx, found, now), service.unread(tx, found)
+    doubled, unread = agent_service.duplicated(tx, found, now), agent_service.unread(tx, found)
     resting = breaker.paused_nodes(tx, [agent.id for agent in found], bounds_of(control.settings).rest, now)
     return [
-        service.to_response(agent, now, doubled.get(agent.id), unread.get(agent.id, ()), resting.get(agent.id))
+        agent_service.to_response(agent, now, doubled.get(agent.id), unread.get(agent.id, ()), resting.get(agent.id))
         for agent in found
     ]

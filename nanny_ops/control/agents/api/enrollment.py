@@ -4,7 +4,7 @@ from typing import Annotated, Any
 
 from fastapi import Body, Query, Request
 
-from nanny_ops.control.agents import enrollment as service
+from nanny_ops.control.agents import enrollment
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router_loader import Router
@@ -59,31 +59,31 @@ async def enroll_agent(
         case DeviceAuthStart():
             admit(request.scope, control.limits.hit(DEVICE_START, "device-start", peer))
             return await control.database.write(
-                lambda tx: service.start(tx, body, peer, control.public_url, control.clock())
+                lambda tx: enrollment.start(tx, body, peer, control.public_url, control.clock())
             )
         case Authorize() | Deny():
             return await _decide(body, request, control)
         case Register():
             return await _settle(
-                control, lambda tx: service.register(tx, body, peer, control.sessions.keyring, control.clock())
+                control, lambda tx: enrollment.register(tx, body, peer, control.sessions.keyring, control.clock())
             )
         case RegisterWithToken():
             secret = bearer(request.headers.get("authorization"))
             return await control.database.write(
-                lambda tx: service.register_with_token(
+                lambda tx: enrollment.register_with_token(
                     tx, body, secret, peer, control.sessions.keyring, control.clock()
                 )
             )
         case Refresh():
             return await _settle(
-                control, lambda tx: service.refresh(tx, body, control.sessions.keyring, control.clock())
+                control, lambda tx: enrollment.refresh(tx, body, control.sessions.keyring, control.clock())
             )
 
 
 @router.get("/api/agent-identity", responses=FLAT)
 async def get_agent_identity(agent: AsAgent, session: AsSession, control: Control) -> AgentIdentity:
     """Show the identity that the agent's token belongs to; agents with a static token learn their id here."""
-    return await control.database.read(lambda tx: service.identity(tx, agent, session[1].expires))
+    return await control.database.read(lambda tx: enrollment.identity(tx, agent, session[1].expires))
 
 
 @router.get(
@@ -96,7 +96,7 @@ async def get_device_request(
 ) -> dict[str, Any]:
     """Show the request behind a user code; what the machine reports about itself is marked as claimed."""
     admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", person.id))
-    return await control.database.read(lambda tx: service.describe(tx, person, user_code, control.clock()))
+    return await control.database.read(lambda tx: enrollment.describe(tx, person, user_code, control.clock()))
 
 
 async def _decide(body: Authorize | Deny, request: Request, control: Control) -> Accepted:
@@ -104,13 +104,13 @@ async def _decide(body: Authorize | Deny, request: Request, control: Control) ->
     admit(request.scope, control.limits.hit(DEVICE_DECIDE, "device-decide", caller.id))
     allow, team = isinstance(body, Authorize), getattr(body, "team_id", "")
     await control.database.write(
-        lambda tx: service.decide(tx, caller, body.user_code, allow=allow, now=control.clock(), team=team)
+        lambda tx: enrollment.decide(tx, caller, body.user_code, allow=allow, now=control.clock(), team=team)
     )
     return Accepted(message="Authorized" if allow else "Denied")
 
 
 async def _settle(control: Control, step: Any) -> TokenAnswer:
-    outcome: service.Outcome = await control.database.write(step)
+    outcome: enrollment.Outcome = await control.database.write(step)
     if outcome.refusal is not None:
         raise outcome.refusal
     assert outcome.answer is not None  # noqa: S101  an outcome has one of the two

@@ -9,8 +9,8 @@ from pydantic import RootModel
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import agent_service as agents
-from nanny_ops.control.agents import metrics as service
+from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents import metrics as agent_metrics
 from nanny_ops.control.http.admission import read_body
 from nanny_ops.control.http.body_limit import REPORT, SIGN_IN
 from nanny_ops.control.http.limit import admit
@@ -135,12 +135,12 @@ async def list_agent_metrics(
     offset: Annotated[int, Query(ge=0, le=2**31)] = 0,
 ) -> Response:
     """List the readings of an agent, newest first, from ``since`` up to, but not including, ``until``."""
-    between = service.between(since, until)
+    between = agent_metrics.between(since, until)
     found, total = await control.database.read(
-        lambda tx: service.page(tx, agents.seen_by(tx, caller, agent_id), between, limit, offset)
+        lambda tx: agent_metrics.page(tx, agent_service.seen_by(tx, caller, agent_id), between, limit, offset)
     )
     head = f'{{"total":{total},"limit":{limit},"offset":{offset},"items":['.encode()
-    body = head + b",".join(map(service.to_response, found)) + b"]}"
+    body = head + b",".join(map(agent_metrics.to_response, found)) + b"]}"
     return Response(body, media_type="application/json", headers={"X-Total-Count": str(total)})
 
 
@@ -148,11 +148,11 @@ async def list_agent_metrics(
 async def get_latest_agent_metrics(agent_id: str, caller: AsPerson, control: Control) -> Response:
     """Show the newest reading of an agent."""
     found, _ = await control.database.read(
-        lambda tx: service.page(tx, agents.seen_by(tx, caller, agent_id), (None, None), 1, 0)
+        lambda tx: agent_metrics.page(tx, agent_service.seen_by(tx, caller, agent_id), (None, None), 1, 0)
     )
     if not found:
         raise NotFound("No readings of this agent are stored.")
-    return Response(service.to_response(found[0]), media_type="application/json")
+    return Response(agent_metrics.to_response(found[0]), media_type="application/json")
 
 
 DIRECT = {("POST", "/api/agent"): ingest_directly}

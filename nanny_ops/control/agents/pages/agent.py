@@ -3,10 +3,10 @@
 from fastapi import Response
 
 from nanny_ops.control.activity import target_detail
-from nanny_ops.control.agents.api import agent as api
-from nanny_ops.control.agents.store import agent_store as store
+from nanny_ops.control.agents.api import agent as agent_api
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.console.page import AsVisit, make_router
-from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.http.page import Paging
 
 router = make_router("/console/agents")
@@ -15,10 +15,10 @@ router = make_router("/console/agents")
 @router.get("")
 async def list_agents(visit: AsVisit, paging: Paging) -> Response:
     """Show agents with the updates of their hosts."""
-    listed = await api.list_agents(visit.person, visit.control, paging)
+    listed = await agent_api.list_agents(visit.person, visit.control, paging)
     ids = [agent.agent_id for agent in listed.items]
     hosts = await visit.control.database.read(
-        lambda tx: upkeep.assess(tx, list(store.get_many(tx, ids).values()), (), (), visit.now)
+        lambda tx: patch_status.assess(tx, list(agent_store.get_many(tx, ids).values()), (), (), visit.now)
     )
     return visit.render("agent_list.html", listed=listed, hosts=hosts)
 
@@ -26,28 +26,30 @@ async def list_agents(visit: AsVisit, paging: Paging) -> Response:
 @router.get("/{agent_id}")
 async def show_agent(visit: AsVisit, agent_id: str) -> Response:
     """Show an agent, its policy and its host."""
-    agent = await api.get_agent(agent_id, visit.person, visit.control)
+    agent = await agent_api.get_agent(agent_id, visit.person, visit.control)
     target = await visit.control.database.read(lambda tx: target_detail.of_host(tx, visit.person, agent_id, visit.now))
-    holder = await visit.control.database.read(lambda tx: store.get(tx, agent.duplicate_of or "", visit.person.teams))
+    holder = await visit.control.database.read(
+        lambda tx: agent_store.get(tx, agent.duplicate_of or "", visit.person.teams)
+    )
     return visit.render("agent.html", agent=agent, target=target, holder=holder)
 
 
 @router.post("/{agent_id}/revoke")
 async def revoke_agent(visit: AsVisit, agent_id: str) -> Response:
     """Revoke an agent."""
-    await api.revoke_agent(agent_id, visit.person, visit.control)
+    await agent_api.revoke_agent(agent_id, visit.person, visit.control)
     return visit.back("The agent is revoked.")
 
 
 @router.post("/{agent_id}/confirm")
 async def confirm_agent(visit: AsVisit, agent_id: str) -> Response:
     """Let a duplicate get orders again."""
-    await api.confirm_agent(agent_id, visit.person, visit.control)
+    await agent_api.confirm_agent(agent_id, visit.person, visit.control)
     return visit.back("The agent gets orders again.")
 
 
 @router.post("/{agent_id}/resume")
 async def resume_agent(visit: AsVisit, agent_id: str) -> Response:
     """Resume a node that was paused after failures."""
-    await api.resume_agent(agent_id, visit.person, visit.control)
+    await agent_api.resume_agent(agent_id, visit.person, visit.control)
     return visit.back("Orders on this node continue.")

@@ -5,7 +5,7 @@ from typing import Annotated
 from fastapi import Form, Query, Request, Response
 
 from nanny_ops.control.accounts.pages.session import show_sign_in
-from nanny_ops.control.agents.api import enrollment as api
+from nanny_ops.control.agents.api import enrollment as enrollment_api
 from nanny_ops.control.console.page import AsVisit, make_router, parse, visit_of
 from nanny_ops.control.console.view import address_of
 from nanny_ops.control.http.state import Peer
@@ -25,7 +25,7 @@ async def show_device(request: Request, user_code: Annotated[str, Query(max_leng
     waiting, refusal = None, ""
     if code := user_code.strip():
         try:
-            waiting = await api.get_device_request(request, code, visit.person, visit.control)
+            waiting = await enrollment_api.get_device_request(request, code, visit.person, visit.control)
         except (NotFound, Conflict) as error:
             refusal = error.message
     return visit.render("enrollment.html", code=code, waiting=waiting, refusal=refusal)
@@ -42,6 +42,6 @@ async def decide(
     """Allow or deny a machine."""
     values = {"action": action, "user_code": user_code, "team_id": team_id or visit.person.chosen}
     decision = parse(Deny, values) if action == "deny" else parse(Authorize, values)
-    await api.enroll_agent(decision, visit.request, visit.control, peer)
+    await enrollment_api.enroll_agent(decision, visit.request, visit.control, peer)
     notice = "Denied. The agent is informed." if action == "deny" else "Allowed. The agent connects within seconds."
     return visit.redirect("/console/agents", notice)

@@ -8,7 +8,7 @@ from fastapi import Body, Depends, Request
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.run_state import Context
-from nanny_ops.control.chat.api import turn
+from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.turn import Question
 from nanny_ops.control.http.access import count_request
 from nanny_ops.control.http.limit import admit
@@ -54,7 +54,7 @@ class Toolbox:
         await self.call(name, arguments)  # a refusal is the caller's error, not an answer in a thread
         admit(self.request.scope, control.limits.hit(EXECUTION, "execution", self.person.id))
         question = Question(text=f"Proposal: {name}", calls=[asdict(ToolCall(tool=name, arguments=arguments))])
-        return await turn.wait(control, self.person, await turn.send(control, self.person, question))
+        return await turn_api.wait(control, self.person, await turn_api.send(control, self.person, question))
 
 
 async def _toolbox(request: Request) -> Toolbox:

@@ -7,15 +7,15 @@ from typing import Any, Literal
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
-from nanny_ops.control.assistant.store import assistant_store as store
+from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Arguments, Filter, Name
 from nanny_ops.control.assistant.tool import Tool, count, join_first, minute
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet.store import task_store as tasks
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet.store import task_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import view as schedule_view
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import GOOD, OPEN
@@ -65,7 +65,7 @@ class Tasks(PeriodFilter):
 def patch_history(view: FleetView, args: Orders) -> ToolResult:
     """List patches or reboots with their outcome, newest first; dry runs are left out."""
     targets = dict.fromkeys(args.machines(view))
-    found = store.orders_since(view.tx, view.person.teams, args.order, args.start(view), SEARCHED)
+    found = assistant_store.orders_since(view.tx, view.person.teams, args.order, args.start(view), SEARCHED)
     orders = [
         (target, row) for row in found if (target := view.of_order(row.agent_id, row.target)) and target in targets
     ]
@@ -95,7 +95,7 @@ def patch_history(view: FleetView, args: Orders) -> ToolResult:
 def failed_tasks(view: FleetView, args: Tasks) -> ToolResult:
     """List tasks of Proxmox VE that failed, such as backups and migrations."""
     places = {(target.scope, str(target.vmid or target.node)) for target in args.machines(view)}
-    found, _ = tasks.page(view.tx, view.person.teams, SEARCHED, 0, tasks.TaskFilter(kind=args.task or ""))
+    found, _ = task_store.page(view.tx, view.person.teams, SEARCHED, 0, task_store.TaskFilter(kind=args.task or ""))
     start = args.start(view)
     found = [task for task in found if (task.ended_at or task.started_at or 0) >= start]
     rows: list[dict[str, Any]] = [
@@ -119,8 +119,8 @@ def recent_events(view: FleetView, args: PeriodFilter) -> ToolResult:
     targets, start = args.machines(view), args.start(view)
     places = {(target.cluster or target.node, target.key) for target in targets}
     is_whole_fleet = len(targets) == len(Filter().matching(view))
-    subjects = [change.subject(team) for team in view.person.teams]
-    found, _ = events.page(
+    subjects = [fleet_events.subject(team) for team in view.person.teams]
+    found, _ = event_store.page(
         view.tx, subjects, SEARCHED, 0, about=targets[0].key if len(targets) == 1 and not is_whole_fleet else ""
     )
     found, rows = [event for event in found if event.at >= start], []
@@ -148,7 +148,7 @@ def recent_events(view: FleetView, args: PeriodFilter) -> ToolResult:
 
 def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
     """List schedules, maintenance windows and the latest rollouts."""
-    windows, window_count = window.page(view.tx, view.person, args.limit, 0, "", view.now)
+    windows, window_count = window_service.page(view.tx, view.person, args.limit, 0, "", view.now)
     schedules, schedule_count = schedule_view.page(view.tx, view.person, args.limit, 0, "", view.now)
     rollouts, _ = rollout_view.page(view.tx, view.person, args.limit, 0)
     rows: list[dict[str, Any]] = [

@@ -9,7 +9,7 @@ from pydantic import Field
 from nanny_ops.control.assistant import trend
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target, missing
 from nanny_ops.control.assistant.price_list import HOURS_PER_MONTH, PriceList, disks_of, hourly_rate
-from nanny_ops.control.assistant.store import supply_store as store
+from nanny_ops.control.assistant.store import supply_store
 from nanny_ops.control.assistant.supply import parse_specifications
 from nanny_ops.control.assistant.target_filter import Amount, Arguments, Check, Days, Filter, Name
 from nanny_ops.control.assistant.tool import (
@@ -95,7 +95,7 @@ def cost_estimator(view: FleetView, args: Estimate) -> ToolResult:
 
 def supply_catalog_search(view: FleetView, args: CatalogSearch) -> ToolResult:
     """Find options of the supply catalog by type, minimum size and maximum price."""
-    options, rows = store.of_teams(view.tx, view.person.teams), []
+    options, rows = supply_store.of_teams(view.tx, view.person.teams), []
     for option in options:
         sizes = parse_specifications(option)
         row: dict[str, Any] = {"id": option.id, "name": option.name, "type": option.type}

@@ -7,14 +7,14 @@ from msgspec import convert
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
-from nanny_ops.control.assistant.store import assistant_store as store
+from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Filter, Name
 from nanny_ops.control.assistant.tool import Tool, count, join_first
-from nanny_ops.control.investigations import kind as investigation
-from nanny_ops.control.investigations import transcripts as transcript
+from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.llm.placeholder import mask_text
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.investigation import MAX_ISSUE, MIN_ISSUE, InvestigationRequest
@@ -68,7 +68,7 @@ def start_investigation(view: FleetView, args: Problem) -> ToolResult:
 def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
     """Show how far an investigation is, or its diagnosis and plan."""
     found = _find(view, args)
-    target, diagnosis = view.of_order(found.agent_id, found.target), investigation.diagnosis_of(found)
+    target, diagnosis = view.of_order(found.agent_id, found.target), investigation_kind.diagnosis_of(found)
     name = f"The investigation of {target.ref if target else found.target}"
     rows: list[dict[str, Any]] = []
     if diagnosis:
@@ -79,7 +79,7 @@ def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
     elif found.status in ENDED:
         summary = f"{name} has ended as {found.status}. {found.reason}"
     else:
-        steps = transcript.load(view.tx, found).steps
+        steps = transcripts.load(view.tx, found).steps
         rows = [{"step": step.number, "checks": step.requested.reasoning, "done": bool(step.results)} for step in steps]
         state = f"is running, {count(len(steps), 'step')} so far" if steps else "waits for its agent"
         summary = f"{name} {state}. Ask what it has found, or give it a hint."
@@ -102,19 +102,19 @@ def stop_investigation(view: FleetView, args: InvestigationRef) -> ToolResult:
     return _proposal("stop_investigation", found.id, found.team_id, f"Cancel {found.id}", {})
 
 
-def _find(view: FleetView, args: InvestigationRef) -> Operation:
+def _find(view: FleetView, args: InvestigationRef) -> StoredOrder:
     if args.investigation_id:
-        return investigation.get(view.tx, view.person, args.investigation_id)
+        return investigation_kind.get(view.tx, view.person, args.investigation_id)
     targets = set(args.machines(view))
-    for row in store.orders_since(view.tx, view.person.teams, "investigation", 0, SEARCHED):
+    for row in assistant_store.orders_since(view.tx, view.person.teams, "investigation", 0, SEARCHED):
         if view.of_order(row.agent_id, row.target) in targets:
-            return investigation.get(view.tx, view.person, row.id)
+            return investigation_kind.get(view.tx, view.person, row.id)
     raise NotFound(
         f"There is no investigation of {join_first(args.targets) or 'a host or guest'}; say 'investigate NAME'."
     )
 
 
-def _require_open(found: Operation) -> Operation:
+def _require_open(found: StoredOrder) -> StoredOrder:
     if found.status in ENDED:
         raise Conflict(
             "The investigation has ended. Ask what it has found, or say 'investigate it again' with the hint."
@@ -138,20 +138,20 @@ def _proposal(tool: str, target: str, team_id: str, preview: str, arguments: dic
 
 
 def _start(view: FleetView, action: Action, key: str) -> ActionOutcome:
-    request = investigation.KIND.apply_settings(convert(action.arguments, InvestigationRequest), view.settings)
-    placed, _ = order.place(view.tx, view.person, "investigation", request, key, view.now)
+    request = investigation_kind.KIND.apply_settings(convert(action.arguments, InvestigationRequest), view.settings)
+    placed, _ = order_service.place(view.tx, view.person, "investigation", request, key, view.now)
     return ActionOutcome(step_id=action.step_id, status="done", message=f"Started {placed.id}.", ids=[placed.id])
 
 
 def _send_hint(view: FleetView, action: Action, _key: str) -> ActionOutcome:
-    found = _require_open(investigation.get(view.tx, view.person, action.target))
+    found = _require_open(investigation_kind.get(view.tx, view.person, action.target))
     text = mask_text(plain(" ".join(action.arguments["text"].split())))
-    transcript.add_note(view.tx, transcript.load(view.tx, found), text, view.person.id, view.now)
+    transcripts.add_note(view.tx, transcripts.load(view.tx, found), text, view.person.id, view.now)
     return ActionOutcome(step_id=action.step_id, status="done", message="I have passed that on.", ids=[found.id])
 
 
 def _stop(view: FleetView, action: Action, _key: str) -> ActionOutcome:
-    order.cancel(view.tx, view.person, action.target, view.now, "investigation")
+    order_service.cancel(view.tx, view.person, action.target, view.now, "investigation")
     return ActionOutcome(
         step_id=action.step_id, status="done", message=f"Cancelled {action.target}.", ids=[action.target]
     )

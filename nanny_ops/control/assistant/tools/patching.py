@@ -19,13 +19,12 @@ from nanny_ops.control.assistant.price_list import PriceList
 from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
 from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, join_first, listed, refs
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
-from nanny_ops.control.patching import batches as patch_batch
-from nanny_ops.control.patching import preview
-from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.patching import batches, preview
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.store.rollout_store import Progress
-from nanny_ops.control.schedules import schedule_service as schedule
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
@@ -96,7 +95,7 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
     pending = packages_of(view, args.machines(view), args.packages)
     proposal, due = _Proposal(), []
     if args.window:
-        proposal.when = f"in the window {window.visible(view.tx, view.person, args.window).name}"
+        proposal.when = f"in the window {window_service.visible(view.tx, view.person, args.window).name}"
     elif args.when.lower() != "now":
         proposal.start = start_time.parse(args.when, view.now, _zone(view, list(pending)))
     for target, packages in pending.items():
@@ -178,9 +177,7 @@ def _groups(targets: Sequence[Target]) -> Iterator[list[Target]]:
     for target in targets:
         groups[target.team_id, target.scope if target.vmid else target.is_node].append(target)
     for group in groups.values():
-        yield from (
-            group[start : start + patch_batch.MAX_TARGETS] for start in range(0, len(group), patch_batch.MAX_TARGETS)
-        )
+        yield from (group[start : start + batches.MAX_TARGETS] for start in range(0, len(group), batches.MAX_TARGETS))
 
 
 def _select(targets: Sequence[Target]) -> Select:
@@ -319,7 +316,7 @@ def _scans(targets: Sequence[Target]) -> Iterator[Action]:
 def _start_scan(view: FleetView, action: Action, key: str) -> ActionOutcome:
     select = convert(action.arguments["select"], Select)
     request = BatchRequest(order=PatchTerms(mode="dry-run"), select=select, team_id=action.team_id)
-    batch = patch_batch.place(view.tx, patch_batch.plan(view.tx, view.person, request, key, view.now), view.now).batch
+    batch = batches.place(view.tx, batches.plan(view.tx, view.person, request, key, view.now), view.now).batch
     message = f"Started {count(batch.placed, 'dry run')} as {batch.id}; ask again when they have ended."
     if skipped := [f"{item['name']} ({item['reason'].rstrip('.')})" for item in batch.skipped]:
         message += f" Left out: {join_first(skipped)}."
@@ -336,7 +333,7 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
     if start and start + length <= view.now:
         raise Conflict("The time of this plan has passed; ask again for a new one.")
     try:
-        prepared = rollout.prepare(view.tx, view.person, request, view.now)
+        prepared = rollout_kind.prepare(view.tx, view.person, request, view.now)
     except (Conflict, ValidationFailed):
         raise Conflict("Targets or updates have changed since this plan was made; ask again for a new one.") from None
     if start and start > view.now:
@@ -347,10 +344,10 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
     else:
         if start:
             until = (start + length).isoformat()
-            prepared = rollout.prepare(view.tx, view.person, replace(request, plan_hash="", until=until), view.now)
+            prepared = rollout_kind.prepare(view.tx, view.person, replace(request, plan_hash="", until=until), view.now)
             # The end is part of the hash, and only a rollout with a hash is limited to the packages of its plan.
             prepared.order.request["plan_hash"] = prepared.plan.digest()
-        result = rollout.create(view.tx, prepared, view.now).id
+        result = rollout_kind.create(view.tx, prepared, view.now).id
         message = f"Created the rollout. See 'nanny-ops rollout show {result}'."
     return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[result])
 
@@ -362,9 +359,11 @@ def _schedule(view: FleetView, request: RolloutRequest, start: datetime, length:
         "description": "Approved in a conversation.",
     }
     once = WindowRequest(at=start.isoformat(), duration_seconds=int(length.total_seconds()), **common)
-    opening = window.create(view.tx, view.person, once, view.now)
+    opening = window_service.create(view.tx, view.person, once, view.now)
     terms = {term.name: getattr(request, term.name) for term in fields(RolloutTerms)}
-    return schedule.create(view.tx, view.person, ScheduleRequest(window=opening.id, **terms, **common), view.now).id
+    return schedule_service.create(
+        view.tx, view.person, ScheduleRequest(window=opening.id, **terms, **common), view.now
+    ).id
 
 
 TOOLS = (

@@ -3,7 +3,7 @@
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Filter
 from nanny_ops.control.assistant.tool import GUESTS, Tool, listed, refs
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import order_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.reboot import RebootRequest
@@ -46,7 +46,7 @@ def _place(view: FleetView, action: Action, key: str) -> ActionOutcome:
     if target is None or target.agent is None or not target.is_up:
         raise Conflict(f"{action.target} has changed since this plan was made; ask again for a new one.")
     request = RebootRequest(agent_id=target.agent.id, vmid=target.vmid or "", reason="Approved in a conversation.")
-    placed, _ = order.place(view.tx, view.person, "reboot", request, key, view.now)
+    placed, _ = order_service.place(view.tx, view.person, "reboot", request, key, view.now)
     message = f"Ordered the reboot of {target.ref} as {placed.id}."
     return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[placed.id])
 

@@ -5,9 +5,9 @@ from typing import Any, get_type_hints
 
 from pydantic import Field
 
-from nanny_ops.control.agents.store import duplicate_store as duplicate
+from nanny_ops.control.agents.store import duplicate_store
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
-from nanny_ops.control.assistant.store import assistant_store as store
+from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Days, Filter, Names
 from nanny_ops.control.assistant.tool import (
     GUESTS,
@@ -21,9 +21,11 @@ from nanny_ops.control.assistant.tool import (
     percent,
     refs,
 )
-from nanny_ops.control.assistant.tools import activity, availability, backups, capacity, inventory, nodes, updates
+from nanny_ops.control.assistant.tools import activity, availability, backups, nodes, updates
+from nanny_ops.control.assistant.tools import capacity as capacity_tools
+from nanny_ops.control.assistant.tools import inventory as inventory_tools
 from nanny_ops.control.fleet.rollup import DAY
-from nanny_ops.control.maintenance import store as maintenance
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
@@ -38,7 +40,7 @@ HOST_CHECKS: Checks = {
     "agents": nodes.agent_status,
     "ceph": availability.ceph_health,
     "disks": nodes.disk_health,
-    "storage": capacity.storage_pools,
+    "storage": capacity_tools.storage_pools,
     "services": nodes.service_status,
     "certificates": nodes.cert_expiry,
 }
@@ -73,7 +75,7 @@ class PolicyScope(Filter):
 def fleet_health(view: FleetView, args: Filter) -> ToolResult:
     """Report what needs attention: halted work, nodes, quorum, load, storage, disks, tasks, updates and backups."""
     targets = args.machines(view)
-    duplicates = duplicate.get_many(view.tx, {item.agent.id for item in targets if item.agent}, micros(view.now))
+    duplicates = duplicate_store.get_many(view.tx, {item.agent.id for item in targets if item.agent}, micros(view.now))
     states = {
         "no orders, since the agent is a duplicate": [
             item for item in targets if item.agent and item.agent.id in duplicates
@@ -101,7 +103,7 @@ def fleet_health(view: FleetView, args: Filter) -> ToolResult:
             sources += result.sources
         if result.figures.get("unknown") or (result.status != "ok" and name != "ceph"):
             unknown.append(name)
-    summary = inventory.inventory_search(view, inventory.Search(**args.model_dump())).summary
+    summary = inventory_tools.inventory_search(view, inventory_tools.Search(**args.model_dump())).summary
     summary += f" {count(len(rows), 'finding')}." if rows else " No problem was found."
     summary += f" Not fully known: {', '.join(unknown)}." if unknown else ""
     return ToolResult(summary=summary, rows=rows, subjects=list(dict.fromkeys(subjects)), sources=sorted(set(sources)))
@@ -110,15 +112,15 @@ def fleet_health(view: FleetView, args: Filter) -> ToolResult:
 def policy_proposer(view: FleetView, args: PolicyScope) -> ToolResult:
     """Propose policies for unpatched, privileged or unprotected guests, and for those without backup job or HA."""
     guests, since = args.guests(view), micros(view.now) - args.days * DAY
-    orders = store.orders_since(view.tx, view.person.teams, "patch", since, 10 * activity.SEARCHED)
+    orders = assistant_store.orders_since(view.tx, view.person.teams, "patch", since, 10 * activity.SEARCHED)
     patched = {view.of_order(row.agent_id, row.target) for row in orders if row.outcome in GOOD}
     production = [guest for guest in guests if set(guest.tags).intersection(args.production_tags)]
     found = {
         "patch_schedule": [guest for guest in guests if view.upkeep[guest].pending and guest not in patched],
         "backup_job": [guest for guest in guests if (guest.body.get("backup") or {}).get("covered") is False],
-        "protection": [guest for guest in production if inventory.SETTINGS["protection"][0](guest) is False],
+        "protection": [guest for guest in production if inventory_tools.SETTINGS["protection"][0](guest) is False],
         "unprivileged": [
-            guest for guest in guests if guest.kind == "lxc" and inventory.SETTINGS["privileged"][0](guest)
+            guest for guest in guests if guest.kind == "lxc" and inventory_tools.SETTINGS["privileged"][0](guest)
         ],
         "high_availability": [guest for guest in production if guest.cluster and guest.body.get("ha_state") == ""],
     }
@@ -141,8 +143,8 @@ def policy_proposer(view: FleetView, args: PolicyScope) -> ToolResult:
 def _halted(view: FleetView, targets: list[Target] | None) -> list[dict[str, str]]:
     """Return the maintenances and rollouts that wait for a person; for a selection, the maintenances of its nodes."""
     nodes, rows = {item.node for item in targets or ()}, []
-    for order in (order for team in view.person.teams for order in maintenance.open_of_team(view.tx, team)):
-        progress = maintenance.progress_of(order)
+    for order in (order for team in view.person.teams for order in maintenance_store.open_of_team(view.tx, team)):
+        progress = maintenance_store.progress_of(order)
         names = [node.name for node in progress.nodes]
         if progress.state in ("halted", "paused") and (targets is None or nodes.intersection(names)):
             finding = f"The maintenance of {join_first(names, 3)} is {progress.state}. {order.reason}"

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
-from nanny_ops.control.assistant.store import assistant_store as store
+from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Arguments, Days, Filter
 from nanny_ops.control.assistant.tool import NODES, Tool, count, insufficient, minute, percent
 from nanny_ops.control.fleet.rollup import DAY
 from nanny_ops.control.fleet.usage_summary import percentile
-from nanny_ops.control.investigations import kind as investigation
-from nanny_ops.control.investigations import transcripts as transcript
+from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.llm import cache as llm_cache
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 from nanny_ops.protocol.clock import micros
@@ -62,7 +62,9 @@ def kv_cache_optimization_audit(view: FleetView, args: Filter) -> ToolResult:
 
 def tool_latency_optimization(view: FleetView, args: Calls) -> ToolResult:
     """Show the latency and error rate of each of the assistant's tools, with advice for slow or failing ones."""
-    found = store.tool_results(view.tx, view.person.teams, TOOL_RESULT, micros(view.now) - args.days * DAY, MAX_CALLS)
+    found = assistant_store.tool_results(
+        view.tx, view.person.teams, TOOL_RESULT, micros(view.now) - args.days * DAY, MAX_CALLS
+    )
     calls: dict[str, list[tuple[float, bool]]] = defaultdict(list)
     for name, duration, success in found:
         calls[name].append((duration or 0, bool(success)))
@@ -82,10 +84,12 @@ def tool_latency_optimization(view: FleetView, args: Calls) -> ToolResult:
 def _investigated(view: FleetView, targets: set[Target]) -> dict[Target, tuple[str, str]]:
     """Return the output and the time of each target's newest investigation."""
     found: dict[Target, tuple[str, str]] = {}
-    for row in store.orders_since(view.tx, view.person.teams, "investigation", micros(view.now) - 7 * DAY, 1000):
+    for row in assistant_store.orders_since(
+        view.tx, view.person.teams, "investigation", micros(view.now) - 7 * DAY, 1000
+    ):
         target = view.of_order(row.agent_id, row.target)
         if target and target in targets and target not in found and len(found) < INVESTIGATIONS:
-            steps = transcript.load(view.tx, investigation.get(view.tx, view.person, row.id)).steps
+            steps = transcripts.load(view.tx, investigation_kind.get(view.tx, view.person, row.id)).steps
             output = "\n".join(item.output for step in steps if step.results for item in step.results.command_results)
             found[target] = output, minute(row.created_at / 1e6) or ""
     return found

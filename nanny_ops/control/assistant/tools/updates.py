@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
-from nanny_ops.control.assistant.store import assistant_store as store
+from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Check, Filter, Names, system_of
 from nanny_ops.control.assistant.tool import (
     UPKEEP,
@@ -24,10 +24,10 @@ from nanny_ops.control.assistant.tool import (
     refs,
     tally,
 )
-from nanny_ops.control.fleet import end_of_life as support
+from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package import describe_reason
-from nanny_ops.control.patching.store import hold_store as package_exception
+from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
@@ -94,7 +94,7 @@ def packages_of(
     """Return each target's packages of some software, or of any."""
     names, wanted = expand(view, software) if software else None, {target.order_target for target in targets}
     by_order: dict[tuple[str, str], list[Package]] = defaultdict(list)
-    for row in store.package_rows(view.tx, view.person.teams, wanted, names, pending=pending):
+    for row in assistant_store.package_rows(view.tx, view.person.teams, wanted, names, pending=pending):
         if names is None or row[2] in names:
             by_order[row[0], row[1]].append(Package._make(row[2:]))
     found = {view.of_order(*key): packages for key, packages in by_order.items()}
@@ -128,7 +128,7 @@ def scan_status(view: FleetView, args: Check) -> ToolResult:
 
 def held_packages(view: FleetView, args: Filter) -> ToolResult:
     """List the packages that package exceptions hold back, with their reasons."""
-    active = {team: package_exception.active(view.tx, team, micros(view.now)) for team in view.person.teams}
+    active = {team: hold_store.active(view.tx, team, micros(view.now)) for team in view.person.teams}
     held: dict[Hold, list[Target]] = defaultdict(list)
     for target in args.machines(view):
         guest = TaggedGuest(target.id, ";".join(target.tags)) if target.vmid else None
@@ -177,7 +177,7 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
     verdicts: list[Verdict] = []
     for target in args.machines(view):
         system = view.upkeep[target].system if target in view.upkeep else None
-        end = support.get_status(system, view.now.date())
+        end = fleet_end_of_life.get_status(system, view.now.date())
         name = f"{system.id} {system.version}".strip() if system else system_of(view, target)
         values = {"system": name, "support": end.state, "until": end.day}
         verdicts.append((target, None if end.state == "unknown" else end.state in {"ended", "ending"}, values))

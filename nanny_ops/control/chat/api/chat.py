@@ -7,8 +7,8 @@ from typing import Annotated, Any
 from fastapi import Header, Query, Request, Response
 
 from nanny_ops.control.assistant.run_state import STEPS
-from nanny_ops.control.chat import chat as service
-from nanny_ops.control.chat.api import turn
+from nanny_ops.control.chat import chat
+from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.api.run_stream import RETRY, STREAM, Feed, Position, RunStream, check_room, frame
 from nanny_ops.control.chat.chat import ALL_CHATS
 from nanny_ops.control.chat.message_input import check_key
@@ -44,7 +44,7 @@ async def create_message(
         metadata=(body.metadata or {}) | ({"sender_id": body.sender_id} if body.sender_id else {}),
         idempotency_key=key,
     )
-    sent = await turn.send(control, person, question)
+    sent = await turn_api.send(control, person, question)
     return ChatReceipt(chat_id=body.chat_id, message_id=sent.message_id, run_id=sent.key, thread_id=sent.thread_id)
 
 
@@ -52,7 +52,7 @@ async def create_message(
 async def get_chat_session(session_id: str, person: AsUser, control: Control) -> ChatSession:
     """Show the messages of one of your chats; an unknown chat has none."""
     check_key("session_id", session_id)
-    return await control.database.read(lambda tx: service.session(tx, person, session_id))
+    return await control.database.read(lambda tx: chat.session(tx, person, session_id))
 
 
 @router.get("/api/events/{chat_id}", response_class=Response, responses=STREAM)
@@ -70,7 +70,7 @@ async def stream_chat(
         check_key("chat_id", chat_id)
     check_room(control, person)
     now = control.clock()
-    start, has_gap = await control.database.read(lambda tx: service.start_of_stream(tx, person, chat_id, position, now))
+    start, has_gap = await control.database.read(lambda tx: chat.start_of_stream(tx, person, chat_id, position, now))
     metadata = {"chat_id": chat_id, **({"gap": True} if has_gap else {})}
     connected = ChatEvent(event_type="connected", content="", metadata=metadata, timestamp=stamp(now), chat_id=chat_id)
     feed = Feed(

@@ -5,12 +5,11 @@ from typing import Annotated, Any
 from fastapi import Depends, Header, Request, Response
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.chat import chat_run as service
-from nanny_ops.control.chat import threads
-from nanny_ops.control.chat.api import turn
+from nanny_ops.control.chat import chat_run, threads
+from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.api.run_chunk import Chunks
 from nanny_ops.control.chat.api.run_stream import STREAM, Feed, Position, RunStream, check_room, frame
-from nanny_ops.control.chat.store import run_store as store
+from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.chat.store.run_store import Run, RunEvent
 from nanny_ops.control.chat.turn import Question
 from nanny_ops.control.http.access import INVALID_IS_400, AsAsker, AsUser, count_request
@@ -60,7 +59,7 @@ async def stream_answer(
         references=body.references,
         idempotency_key=key,
     )
-    run = await turn.send(control, person, question)
+    run = await turn_api.send(control, person, question)
     return RunStream(request, person, Chunks(run, numbered=False).feed(None), 0)
 
 
@@ -81,7 +80,7 @@ async def create_answer(body: AgentQuestion, person: AsAsker, control: Control, 
         references=body.references,
         idempotency_key=key,
     )
-    return await turn.wait(control, person, await turn.send(control, person, question))
+    return await turn_api.wait(control, person, await turn_api.send(control, person, question))
 
 
 @router.post(
@@ -97,7 +96,7 @@ async def create_run(body: RunRequest, person: AsAsker, control: Control, key: K
         run_id=body.id or "",
         idempotency_key="" if body.id else key,
     )
-    return service.to_progress(await turn.send(control, person, question), control.clock())
+    return chat_run.to_progress(await turn_api.send(control, person, question), control.clock())
 
 
 @router.get("/thread/{thread_id}/runs", responses={404: {"description": "You have no such thread"}})
@@ -107,25 +106,27 @@ async def list_thread_runs(
     """List the runs of one of your threads, newest first."""
     try:
         found, total = await control.database.read(
-            lambda tx: store.page(tx, threads.get(tx, person, thread_id).id, page.limit, page.offset)
+            lambda tx: run_store.page(tx, threads.get(tx, person, thread_id).id, page.limit, page.offset)
         )
     except Forbidden:
         raise NotFound(f"There is no thread '{thread_id}'.") from None
-    listed = page.of([service.to_progress(run, control.clock()) for run in found], total)
+    listed = page.of([chat_run.to_progress(run, control.clock()) for run in found], total)
     return listed if isinstance(listed, Envelope) else ThreadRuns(thread_id=thread_id, runs=listed)
 
 
 @router.get("/{run_id}/status", responses=MISSING)
 async def get_run_status(run_id: str, person: AsUser, control: Control) -> RunProgress:
     """Show the progress of a run and its pending actions."""
-    return service.to_progress(await control.database.read(lambda tx: service.get(tx, person, run_id)), control.clock())
+    return chat_run.to_progress(
+        await control.database.read(lambda tx: chat_run.get(tx, person, run_id)), control.clock()
+    )
 
 
 @router.get("/{run_id}/state", responses=MISSING)
 async def get_run_state(run_id: str, person: AsUser, control: Control) -> RunDetail:
     """Show a run with the result of each finished step, which includes the evidence of its answer."""
     return await control.database.read(
-        lambda tx: service.to_detail(tx, service.get(tx, person, run_id), control.clock())
+        lambda tx: chat_run.to_detail(tx, chat_run.get(tx, person, run_id), control.clock())
     )
 
 
@@ -153,7 +154,7 @@ async def cancel_run(
 ) -> RunProgress:
     """Cancel a run, or deny all actions that it has proposed; needs the same rights as asking."""
     count_request(request, person.id)
-    await turn.cancel(control, person, run_id)
+    await turn_api.cancel(control, person, run_id)
     return await get_run_status(run_id, person, control)
 
 
@@ -167,16 +168,16 @@ async def cancel_run(
 )
 async def approve_run_actions(run_id: str, body: Decision, person: AsUser, control: Control) -> DecisionAnswer:
     """Approve or deny actions that one of your runs has proposed."""
-    return await turn.decide(control, person, run_id, body)
+    return await turn_api.decide(control, person, run_id, body)
 
 
 async def _unread(control: State, person: Person, run_id: str, position: int | None, ignored: str = "") -> Run | None:
     """Return a run, or None if the client has all its events: only status 204 stops an EventSource."""
     check_room(control, person)
-    run = await control.database.read(lambda tx: service.get(tx, person, run_id))
+    run = await control.database.read(lambda tx: chat_run.get(tx, person, run_id))
     if not position or run.status in OPEN:
         return run
-    rest = await control.database.read(lambda tx: store.events_after(tx, position, 1, order_id=run.id))
+    rest = await control.database.read(lambda tx: run_store.events_after(tx, position, 1, order_id=run.id))
     return run if rest and rest[0].type != ignored else None
 
 

@@ -9,14 +9,14 @@ from fastapi import Depends, Header, Query, Request
 from starlette.types import Send
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.chat.store import run_store as store
+from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.chat.store.run_store import RunEvent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http.log_response import LogResponse
 from nanny_ops.control.http.state import State, peer_of, reader, state_of
 from nanny_ops.control.http.streams import PING, Stream
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import NannyError, RateLimited, Unavailable
 from nanny_ops.protocol.operation import OPEN
 
@@ -113,9 +113,11 @@ class RunStream(LogResponse):
         feed, has_ended = self._feed, False
         # Both before the events: on PostgreSQL each statement sees later commits.
         if feed.order_id:
-            order = operations.find(tx, feed.order_id)
+            order = order_store.find(tx, feed.order_id)
             has_ended = order is None or order.status not in OPEN
-        end = events.last_order_seq(tx)
-        found = store.events_after(tx, self._position, PAGE, self._owner, chat_id=feed.chat_id, order_id=feed.order_id)
+        end = event_store.last_order_seq(tx)
+        found = run_store.events_after(
+            tx, self._position, PAGE, self._owner, chat_id=feed.chat_id, order_id=feed.order_id
+        )
         last = found[-1].seq if found else 0
         return found, last if len(found) == PAGE else max(last, end), has_ended

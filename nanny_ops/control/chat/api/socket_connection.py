@@ -10,12 +10,12 @@ import structlog
 from starlette.types import Send
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.chat.api import socket_frame as frames
+from nanny_ops.control.chat.api import socket_frame as socket_frame_api
 from nanny_ops.control.chat.api.socket_frame import Close
-from nanny_ops.control.chat.store import run_store as runs
+from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.documents.store import generation_store as generation
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.documents.store import generation_store
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http.state import State, only_person
 from nanny_ops.errors import Internal, NannyError
 
@@ -40,17 +40,20 @@ class Item(NamedTuple):
 
 def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, bool]:
     """Return one person's or all events after ``seq``, the position to continue from, and whether there are more."""
-    last = events.last_order_seq(tx)
-    found = runs.events_after(tx, seq, BATCH, owner_id)
+    last = event_store.last_order_seq(tx)
+    found = run_store.events_after(tx, seq, BATCH, owner_id)
     more = len(found) == BATCH
     upto = found[-1].seq if more else last
     own = [event for event in found if event.seq <= upto]
-    items = [Item(event.seq, frames.of_event(event), event.owner_id, event.teams) for event in own]
+    items = [Item(event.seq, socket_frame_api.of_event(event), event.owner_id, event.teams) for event in own]
     items += [
         Item(
-            number, [frames.encode("generation:progress", at / 1e6, seq=number, payload=data)], data["user_id"], [team]
+            number,
+            [socket_frame_api.encode("generation:progress", at / 1e6, seq=number, payload=data)],
+            data["user_id"],
+            [team],
         )
-        for number, team, data, at in generation.progress_events(tx, seq, upto)
+        for number, team, data, at in generation_store.progress_events(tx, seq, upto)
         if owner_id in {"", data["user_id"]}
     ]
     return sorted(items), upto, more
@@ -116,12 +119,12 @@ class Connection:
 
     def reply(self, kind: str, **fields: Any) -> None:
         """Queue a frame that is not an event."""
-        self.offer(Item(0, [frames.encode(kind, self.control.clock().timestamp(), **fields)]))
+        self.offer(Item(0, [socket_frame_api.encode(kind, self.control.clock().timestamp(), **fields)]))
 
     def refuse(self, error: NannyError) -> None:
         """Queue an error frame."""
         self.totals["total_errors"] += 1
-        self.offer(Item(0, [frames.of_error(error, self.control.clock().timestamp())]))
+        self.offer(Item(0, [socket_frame_api.of_error(error, self.control.clock().timestamp())]))
 
     def replay(self, after: int, upto: int) -> None:
         """Send the events between two positions before anything that is queued."""
@@ -153,7 +156,7 @@ class Connection:
         except OSError:  # the client has gone, or close() has ended the wait for messages
             self.close(Close.GOING_AWAY, "")
         except NannyError as error:
-            self.close(*frames.close_reason(error))
+            self.close(*socket_frame_api.close_reason(error))
         except Exception as error:  # the handler for HTTP requests does not see it
             log.error("unexpected error", path="/ws", exc_info=error)
             self.totals["total_errors"] += 1
@@ -193,7 +196,9 @@ class Connection:
             return
         self._replay = (reached, upto) if more and reached < upto else None
         if self._replay is None:
-            await self.put(frames.encode("resumed", self.control.clock().timestamp(), payload={"last_seq": upto}))
+            await self.put(
+                socket_frame_api.encode("resumed", self.control.clock().timestamp(), payload={"last_seq": upto})
+            )
 
     async def _write_item(self, person: Person, item: Item) -> None:
         for text in item.texts_for(person):

@@ -10,7 +10,7 @@ import structlog
 
 from nanny_ops.control.chat.api.socket_connection import TOO_SLOW, Connection, Item, identify, read_items
 from nanny_ops.control.chat.api.socket_frame import Close, close_reason
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http.state import State
 from nanny_ops.control.http.streams import POLL_INTERVAL
 from nanny_ops.errors import Forbidden, Internal, NannyError, Unauthorized, Unavailable
@@ -44,7 +44,7 @@ class Hub:
 
     async def join(self, connection: Connection) -> None:
         """Offer a connection every later event of its user, whose oldest are closed beyond the limit."""
-        seq = 0 if self._tasks else await self._control.database.read(events.last_order_seq)
+        seq = 0 if self._tasks else await self._control.database.read(event_store.last_order_seq)
         if not self._tasks:
             self._tasks = [asyncio.create_task(self._follow(seq)), asyncio.create_task(self._sweep_forever())]
             for task in self._tasks:

@@ -11,7 +11,7 @@ from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.chat import threads
-from nanny_ops.control.chat.api import turn
+from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.api.socket_connection import Connection, identify
 from nanny_ops.control.chat.api.socket_frame import Close
 from nanny_ops.control.chat.turn import Question
@@ -190,13 +190,15 @@ class Inbox:
         control = self.connection.control
         match message:
             case StopAgent():
-                await turn.cancel(control, person, message.run_id)
+                await turn_api.cancel(control, person, message.run_id)
             case ApproveAction():
-                await turn.decide(control, person, message.run_id, message)
+                await turn_api.decide(control, person, message.run_id, message)
             case History():
                 await self._send_history(person, await self._choose_thread(person, message.thread_id), message.limit)
             case _:
-                self._thread_id = (await turn.send(control, person, await self._to_question(person, message))).thread_id
+                self._thread_id = (
+                    await turn_api.send(control, person, await self._to_question(person, message))
+                ).thread_id
 
     async def _to_question(self, person: Person, message: StartAgent | UserMessage) -> Question:
         key = message.idempotency_key

@@ -3,8 +3,8 @@
 from dataclasses import replace
 from typing import Annotated, Any
 
-from nanny_ops.control.chat import threads as service
-from nanny_ops.control.chat.store import thread_store as store
+from nanny_ops.control.chat import threads
+from nanny_ops.control.chat.store import thread_store
 from nanny_ops.control.http.access import AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router_loader import Router
@@ -24,37 +24,37 @@ async def list_threads(
 ) -> list[Thread] | Envelope[Thread]:
     """List your threads, newest first."""
     found, total = await control.database.read(
-        lambda tx: store.page(tx, person.id, person.teams, page.limit, page.offset, archived=include_archived)
+        lambda tx: thread_store.page(tx, person.id, person.teams, page.limit, page.offset, archived=include_archived)
     )
-    return page.of([service.to_response(thread) for thread in found], total)
+    return page.of([threads.to_response(thread) for thread in found], total)
 
 
 @router.post("", response_model_exclude_none=True)
 async def create_thread(person: AsUser, control: Control, body: ThreadRequest | None = None) -> Thread:
     """Create a thread; without a title it takes the first words of its first message."""
     thread = await control.database.write(
-        lambda tx: service.create(tx, person, body or ThreadRequest(), control.clock())
+        lambda tx: threads.create(tx, person, body or ThreadRequest(), control.clock())
     )
-    return replace(service.to_response(thread), updated_at=None)
+    return replace(threads.to_response(thread), updated_at=None)
 
 
 @router.get("/{thread_id}", responses=MISSING)
 async def get_thread(thread_id: str, person: AsUser, control: Control) -> Thread:
     """Show one of your threads."""
-    return service.to_response(await control.database.read(lambda tx: service.get(tx, person, thread_id)))
+    return threads.to_response(await control.database.read(lambda tx: threads.get(tx, person, thread_id)))
 
 
 @router.put("/{thread_id}", responses=MISSING)
 async def update_thread(thread_id: str, body: ThreadRequest, person: AsUser, control: Control) -> Thread:
     """Rename a thread or merge metadata into it; the ``status`` active restores an archived thread."""
-    thread = await control.database.write(lambda tx: service.update(tx, person, thread_id, body, control.clock()))
-    return service.to_response(thread)
+    thread = await control.database.write(lambda tx: threads.update(tx, person, thread_id, body, control.clock()))
+    return threads.to_response(thread)
 
 
 @router.delete("/{thread_id}", responses=MISSING)
 async def delete_thread(thread_id: str, person: AsUser, control: Control) -> ThreadArchived:
     """Archive a thread: it stays readable and accepts no more messages. Idempotent."""
-    await control.database.write(lambda tx: service.archive(tx, person, thread_id, control.clock()))
+    await control.database.write(lambda tx: threads.archive(tx, person, thread_id, control.clock()))
     return ThreadArchived()
 
 
@@ -64,10 +64,13 @@ async def list_thread_messages(
 ) -> ThreadMessages | Envelope[Message]:
     """List the messages of a thread, oldest first."""
     thread, found = await control.database.read(
-        lambda tx: (service.get(tx, person, thread_id), store.list_messages(tx, thread_id, page.limit, page.offset))
+        lambda tx: (
+            threads.get(tx, person, thread_id),
+            thread_store.list_messages(tx, thread_id, page.limit, page.offset),
+        )
     )
     total = thread.message_count
-    listed = page.of([service.to_message(message) for message in found if message.position < total], total)
+    listed = page.of([threads.to_message(message) for message in found if message.position < total], total)
     if isinstance(listed, Envelope):
         return listed
     return ThreadMessages(thread_id=thread.id, messages=listed, total=total, limit=page.limit, offset=page.offset)

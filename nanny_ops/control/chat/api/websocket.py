@@ -11,14 +11,14 @@ from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.accounts import audit, tickets
 from nanny_ops.control.accounts.principal import TEAM_HEADER
-from nanny_ops.control.chat import chat_run as runs
-from nanny_ops.control.chat.api import socket_frame as frames
+from nanny_ops.control.chat import chat_run
+from nanny_ops.control.chat.api import socket_frame as socket_frame_api
 from nanny_ops.control.chat.api.socket_connection import Connection, identify
 from nanny_ops.control.chat.api.socket_frame import Close
 from nanny_ops.control.chat.api.socket_hub import Hub
 from nanny_ops.control.chat.api.socket_message import Inbox
 from nanny_ops.control.db.audit_actor import CALLER
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import AsUser
 from nanny_ops.control.http.address import API_VERSION
@@ -82,7 +82,7 @@ async def serve_directly(control: State, scope: Scope, receive: Receive, send: S
     headers = [(b"x-api-version", API_VERSION.encode())]
     await send({"type": "websocket.accept", "subprotocol": _subprotocol(scope) or None, "headers": headers})
     connection = Connection(control, send, "", "", hub.totals)
-    connection.send_at_once = scope.get("extensions", {}).get(frames.SEND_NOW, {}).get("send")
+    connection.send_at_once = scope.get("extensions", {}).get(socket_frame_api.SEND_NOW, {}).get("send")
     inbox = Inbox(connection)
     try:
         await connection.guard(_open(hub, inbox, HTTPConnection(scope)))
@@ -113,16 +113,21 @@ async def _open(hub: Hub, inbox: Inbox, request: HTTPConnection) -> None:
     CALLER.set(audit.caller(person, request.client.host if request.client else "unknown", name))
     connection.user_id, connection.team_id = person.id, person.chosen
     await hub.join(connection)
-    position, live = await control.database.read(lambda tx: (events.last_order_seq(tx), runs.live(tx, person)))
+    position, live = await control.database.read(lambda tx: (event_store.last_order_seq(tx), chat_run.live(tx, person)))
     connection.position = inbox.opened_at = position
     now = control.clock().timestamp()
-    await connection.put(frames.encode("connection_established", now, connection_id=name, last_seq=position))
+    await connection.put(socket_frame_api.encode("connection_established", now, connection_id=name, last_seq=position))
     if last_seq:
         connection.replay(int(last_seq), position)
         return
     for run in live:
-        started = {"run_id": run.key, "thread_id": run.thread_id, "agent_name": frames.SUPERVISOR, "status": "started"}
-        await connection.put(frames.encode("agent_started", now, payload=started))
+        started = {
+            "run_id": run.key,
+            "thread_id": run.thread_id,
+            "agent_name": socket_frame_api.SUPERVISOR,
+            "status": "started",
+        }
+        await connection.put(socket_frame_api.encode("agent_started", now, payload=started))
     asyncio.get_running_loop().call_later(RESUME_WAIT if live else 0, connection.release)
 
 

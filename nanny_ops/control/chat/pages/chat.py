@@ -6,11 +6,9 @@ from typing import Annotated, Any, Literal
 
 from fastapi import Form, Query, Response
 
-from nanny_ops.control.chat import chat_run as runs
-from nanny_ops.control.chat import threads
-from nanny_ops.control.chat.api import turn
-from nanny_ops.control.chat.store import run_store
-from nanny_ops.control.chat.store import thread_store as store
+from nanny_ops.control.chat import chat_run, threads
+from nanny_ops.control.chat.api import turn as turn_api
+from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.chat.turn import NEW, Question
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.db.database import Tx
@@ -46,7 +44,9 @@ Id = Annotated[str, Form(max_length=64)]
 async def start_chat(visit: AsVisit, paging: Paging, *, archived: bool = False) -> Response:
     """Offer a new conversation, and list the earlier ones."""
     found, total = await visit.control.database.read(
-        lambda tx: store.page(tx, visit.person.id, visit.person.teams, paging.limit, paging.offset, archived=archived)
+        lambda tx: thread_store.page(
+            tx, visit.person.id, visit.person.teams, paging.limit, paging.offset, archived=archived
+        )
     )
     listed = paging.of([threads.to_response(thread) for thread in found], total)
     return visit.render("chat_list.html", listed=listed, archived=archived, examples=EXAMPLES, key=secrets.token_hex())
@@ -63,7 +63,7 @@ async def send_question(
     admit(visit.request.scope, visit.control.limits.hit(EXECUTION, "execution", visit.person.id))
     once = key and hashlib.sha256(ascii((key, text)).encode()).hexdigest()
     new_question = Question(text=text, text_field="question", thread_id=thread_id, idempotency_key=once)
-    run = await turn.send(visit.control, visit.person, new_question)
+    run = await turn_api.send(visit.control, visit.person, new_question)
     return visit.redirect(f"{router.prefix}/{run.thread_id}#{run.message_id}")
 
 
@@ -71,7 +71,7 @@ async def send_question(
 async def show_evidence(visit: AsVisit, run_id: str) -> Response:
     """Show each tool of a run with its arguments, its result and its sources."""
     run = await visit.control.database.read(
-        lambda tx: runs.to_detail(tx, runs.get(tx, visit.person, run_id), visit.now)
+        lambda tx: chat_run.to_detail(tx, chat_run.get(tx, visit.person, run_id), visit.now)
     )
     steps = (run.state.results.data, run.state.results.optimization, run.state.results.actions)
     evidence = [item for step in steps if step for item in step.evidence]
@@ -81,7 +81,7 @@ async def show_evidence(visit: AsVisit, run_id: str) -> Response:
 @router.post("/runs/{run_id}/cancel")
 async def stop_answer(visit: AsVisit, run_id: str) -> Response:
     """Cancel a run."""
-    await turn.cancel(visit.control, visit.person, run_id)
+    await turn_api.cancel(visit.control, visit.person, run_id)
     return visit.back()
 
 
@@ -90,7 +90,7 @@ async def decide_action(
     visit: AsVisit, run_id: str, action_id: Id, decision: Annotated[Literal["approve", "deny"], Form()]
 ) -> Response:
     """Approve or deny the action that the page has shown."""
-    await turn.decide(visit.control, visit.person, run_id, Decision(action_ids=[action_id], decision=decision))
+    await turn_api.decide(visit.control, visit.person, run_id, Decision(action_ids=[action_id], decision=decision))
     return visit.back()
 
 
@@ -123,10 +123,11 @@ def _read(tx: Tx, visit: Visit, thread_id: str, skip: int) -> dict[str, Any]:
     running = next((run for run in latest if run.status == Status.RUNNING), None)
     return {
         "thread": threads.to_response(thread),
-        "messages": store.list_messages(tx, thread.id, min(end, MESSAGES), max(0, end - MESSAGES)),
-        "runs": {run.key: runs.to_progress(run, visit.now) for run in reversed(latest)},
-        "events": run_store.events_after(tx, 0, runs.MAX_EVENTS, order_id=running.id) if running else [],
+        "messages": thread_store.list_messages(tx, thread.id, min(end, MESSAGES), max(0, end - MESSAGES)),
+        "runs": {run.key: chat_run.to_progress(run, visit.now) for run in reversed(latest)},
+        "events": run_store.events_after(tx, 0, chat_run.MAX_EVENTS, order_id=running.id) if running else [],
         "recent": [
-            threads.to_response(item) for item in store.page(tx, visit.person.id, visit.person.teams, RECENT, 0)[0]
+            threads.to_response(item)
+            for item in thread_store.page(tx, visit.person.id, visit.person.teams, RECENT, 0)[0]
         ],
     }

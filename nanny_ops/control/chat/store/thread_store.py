@@ -6,8 +6,8 @@ from typing import Any
 
 from sqlalchemy import bindparam, delete, func, insert, select, update
 
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.admin.store import retention_store as retention
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import users
 from nanny_ops.control.db.tables.thread import messages, runs, threads
@@ -93,7 +93,7 @@ def of_chat(tx: Tx, owner_id: str, chat_id: str) -> list[Thread]:
 def required_teams(tx: Tx, joined: str) -> frozenset[str]:
     """Return the teams that the reader of a thread must be in; nobody is in one that was removed."""
     found = frozenset(joined.split())
-    return found if len(found) == 1 else found.intersection(tx.found(("team names",), lambda: teams.names(tx)))
+    return found if len(found) == 1 else found.intersection(tx.found(("team names",), lambda: team_store.names(tx)))
 
 
 def page(
@@ -127,6 +127,6 @@ def delete_old(tx: Tx, before: int) -> None:
     oldest = select(threads.c.id).where(due).limit(DELETE_BATCH)
     for thread_id in tx.connection.execute(tx.held(oldest, pass_over=True)).scalars().all():
         orders = select(runs.c.operation_id).where(runs.c.thread_id == thread_id)
-        retention.drop(tx, tx.connection.execute(orders).scalars().all())
+        retention_store.drop(tx, tx.connection.execute(orders).scalars().all())
         tx.connection.execute(delete(messages).where(messages.c.thread_id == thread_id))
         tx.connection.execute(delete(threads).where(threads.c.id == thread_id))

@@ -5,8 +5,8 @@ from typing import Annotated, Any
 
 from fastapi.responses import FileResponse
 
-from nanny_ops.control.documents import generation as service
-from nanny_ops.control.documents.store import generation_store as store
+from nanny_ops.control.documents import generation
+from nanny_ops.control.documents.store import generation_store
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router_loader import Router
@@ -24,14 +24,14 @@ FILE: dict[int | str, dict[str, Any]] = {
 @router.post("/content", responses=CONFLICT, status_code=202, dependencies=[INVALID_IS_400])
 async def generate_content(body: ContentRequest, person: AsUser, control: Control) -> GenerationStarted:
     """Start a job that writes a report, a runbook or a playbook draft. Needs the role operator."""
-    order = await control.database.write(lambda tx: service.start_content(tx, person, body, control.clock()))
+    order = await control.database.write(lambda tx: generation.start_content(tx, person, body, control.clock()))
     return GenerationStarted(job_id=order.id, message="Content generation job started.")
 
 
 @router.post("/logs", responses=CONFLICT, status_code=202, dependencies=[INVALID_IS_400])
 async def generate_logs(body: LogRequest, person: AsUser, control: Control) -> GenerationStarted:
     """Start a job that writes a sample log as JSON lines. Needs the role operator."""
-    order = await control.database.write(lambda tx: service.start_logs(tx, person, body, control.clock()))
+    order = await control.database.write(lambda tx: generation.start_logs(tx, person, body, control.clock()))
     return GenerationStarted(job_id=order.id, message="Synthetic log generation job started.")
 
 
@@ -41,12 +41,12 @@ async def list_generated_content(
 ) -> list[GeneratedContent] | Envelope[GeneratedContent]:
     """List your generated files, newest first."""
     found, total = await control.database.read(
-        lambda tx: store.kept(tx, person.teams, person.id, page.limit, page.offset)
+        lambda tx: generation_store.kept(tx, person.teams, person.id, page.limit, page.offset)
     )
     files = [
         GeneratedContent(corpus_id=order.id, path=result.output_path, download_url=result.download_url)
         for order in found
-        if (result := service.result_of(order))
+        if (result := generation.result_of(order))
     ]
     return page.of(files, total)
 
@@ -54,19 +54,19 @@ async def list_generated_content(
 @router.get("/jobs/{job_id}")
 async def get_generation_job(job_id: str, person: AsUser, control: Control) -> GenerationJob:
     """Show a job's progress and result."""
-    return service.to_response(await control.database.read(lambda tx: service.get_own(tx, person, job_id)))
+    return generation.to_response(await control.database.read(lambda tx: generation.get_own(tx, person, job_id)))
 
 
 @router.get("/jobs/{job_id}/download", response_class=FileResponse, responses=FILE)
 async def download_generated_file(job_id: str, person: AsUser, control: Control) -> FileResponse:
     """Download the file of a completed job."""
-    path = await control.database.read(lambda tx: service.file_of(tx, person, job_id, control.settings.data_dir))
+    path = await control.database.read(lambda tx: generation.file_of(tx, person, job_id, control.settings.data_dir))
     return FileResponse(path, media_type=MEDIA_TYPES[path.suffix], filename=path.name)
 
 
 @router.delete("/jobs/{job_id}")
 async def delete_generated_file(job_id: str, person: AsUser, control: Control) -> GenerationJob:
     """Cancel a job if it has not ended, and delete its file."""
-    order = await control.database.write(lambda tx: service.discard(tx, person, job_id, control.clock()))
+    order = await control.database.write(lambda tx: generation.discard(tx, person, job_id, control.clock()))
     await asyncio.to_thread(outputs_of(control).forget, order.id)
-    return service.to_response(order)
+    return generation.to_response(order)

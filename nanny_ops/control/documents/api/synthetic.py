@@ -4,8 +4,7 @@ from typing import Annotated, Any
 
 from fastapi import Query
 
-from nanny_ops.control.documents import corpus_builtin, generation
-from nanny_ops.control.documents import synthetic as service
+from nanny_ops.control.documents import corpus_builtin, generation, synthetic
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import Control
@@ -20,22 +19,22 @@ async def generate_synthetic_data(body: SyntheticRequest, person: AsUser, contro
     """Start a job that writes telemetry as JSON lines. Needs the role operator."""
     if body.corpus_id:
         await corpus_builtin.refresh(control.database, person.teams, control.clock())
-    return await control.database.write(lambda tx: service.start(tx, person, body, control.clock()))
+    return await control.database.write(lambda tx: synthetic.start(tx, person, body, control.clock()))
 
 
 @router.get("/status/{job_id}")
 async def get_synthetic_job(job_id: str, person: AsUser, control: Control) -> SyntheticStatus:
     """Show the progress of your job, and once it has completed its file and the injected faults."""
     return await control.database.read(
-        lambda tx: service.to_status(generation.get_own(tx, person, job_id, service.KIND.name))
+        lambda tx: synthetic.to_status(generation.get_own(tx, person, job_id, synthetic.KIND.name))
     )
 
 
 @router.post("/cancel/{job_id}", responses=CONFLICT)
 async def cancel_synthetic_job(job_id: str, person: AsUser, control: Control) -> SyntheticStatus:
     """Cancel your job."""
-    return service.to_status(
-        await control.database.write(lambda tx: service.cancel(tx, person, job_id, control.clock()))
+    return synthetic.to_status(
+        await control.database.write(lambda tx: synthetic.cancel(tx, person, job_id, control.clock()))
     )
 
 
@@ -52,5 +51,5 @@ async def preview_synthetic_data(
     if corpus_id:
         await corpus_builtin.refresh(control.database, person.teams, now)
     return await control.database.read(
-        lambda tx: service.preview(tx, person, workload_type, sample_size, corpus_id, now)
+        lambda tx: synthetic.preview(tx, person, workload_type, sample_size, corpus_id, now)
     )

@@ -12,7 +12,7 @@ from nanny_ops.control.db.tables.corpus import corpora
 from nanny_ops.control.db.tables.corpus import corpus_chunks as chunks
 from nanny_ops.control.db.tables.corpus import corpus_documents as documents
 from nanny_ops.control.db.transaction import total_of
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 
 _IDS = bindparam("corpora", expanding=True, type_=corpora.c.id.type)
 # CROSS JOIN makes SQLite start at the index instead of searching it once for each chunk.
@@ -134,14 +134,14 @@ def remove_documents(tx: Tx, corpus_id: str, **equal: str) -> None:
     tx.connection.execute(delete(documents).filter_by(corpus_id=corpus_id, **equal))
 
 
-def unindexed_investigations(tx: Tx, corpus: CorpusRow, routine: str, limit: int) -> list[Operation]:
+def unindexed_investigations(tx: Tx, corpus: CorpusRow, routine: str, limit: int) -> list[StoredOrder]:
     """Return completed investigations that the corpus lacks; of those created by ``routine`` only such with a cause."""
     # Without the empty suffix SQLite may choose the corpus's index, and read all its documents for each order.
     indexed = exists().where(documents.c.operation_id == operations.c.id, documents.c.corpus_id + "" == corpus.id)
     cause: ColumnElement[str] = operations.c.result["diagnosis", "causes", 0, "rule"].as_string()
     query = select(operations).filter_by(team_id=corpus.team_id, kind="investigation", status="completed")
     query = query.where(~indexed, (operations.c.created_by != routine) | cause.is_not(None))
-    return [Operation(**row._mapping) for row in tx.connection.execute(query.limit(limit))]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(query.limit(limit))]
 
 
 def moved_investigations(tx: Tx, corpus: CorpusRow) -> list[str]:

@@ -13,7 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import order_events
 from nanny_ops.control.db.transaction import total_of
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import RunFailed
 from nanny_ops.protocol.generation import PROGRESS
 from nanny_ops.protocol.operation import OPEN, Status
@@ -28,12 +28,12 @@ _PROGRESS = (
 )
 
 
-def kept(tx: Tx, teams: Collection[str], owner: str, limit: int, offset: int) -> tuple[list[Operation], int]:
+def kept(tx: Tx, teams: Collection[str], owner: str, limit: int, offset: int) -> tuple[list[StoredOrder], int]:
     """Return a page of a person's jobs whose files are kept, newest first, and their number."""
     chosen = _HAS_OUTPUTS & operations.c.team_id.in_(teams) & (operations.c.created_by == owner)
     chosen &= operations.c.status == Status.COMPLETED
     query = select(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
-    found = [Operation(**row._mapping) for row in tx.connection.execute(query.limit(limit).offset(offset))]
+    found = [StoredOrder(**row._mapping) for row in tx.connection.execute(query.limit(limit).offset(offset))]
     return found, total_of(tx, operations, chosen, len(found), limit, offset)
 
 
@@ -58,7 +58,7 @@ def progress_events(tx: Tx, after: int, upto: int) -> list[tuple[int, str, dict[
     return [(row.seq, row.team_id, row.data, row.at) for row in rows]
 
 
-def relative_path(order: Operation) -> str:
+def relative_path(order: StoredOrder) -> str:
     """Return a job's file below the data directory; it is among the order's outputs, and is deleted with them."""
     return f"results/{order.id}/{order.request['file']}"
 
@@ -66,7 +66,7 @@ def relative_path(order: Operation) -> str:
 class GeneratedFile:
     """A file that is being written; it gets its name only when it is complete."""
 
-    def __init__(self, data_dir: Path, order: Operation) -> None:
+    def __init__(self, data_dir: Path, order: StoredOrder) -> None:
         """Create an empty file, and remove what interrupted attempts have left."""
         self._path, self._sum = data_dir / relative_path(order), hashlib.sha256()
         self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -94,7 +94,7 @@ class GeneratedFile:
 
 
 @contextmanager
-def create_file(data_dir: Path, order: Operation) -> Iterator[GeneratedFile]:
+def create_file(data_dir: Path, order: StoredOrder) -> Iterator[GeneratedFile]:
     """Yield a job's file. Raises RunFailed, as on a full disk."""
     try:
         with closing(GeneratedFile(data_dir, order)) as file:

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 from fastapi import Query, Response
 from pydantic_core import to_json
 
-from nanny_ops.control.fleet import host as service
+from nanny_ops.control.fleet import host
 from nanny_ops.control.http.page import Listed
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control
@@ -27,7 +27,7 @@ async def list_hosts(
     Revoked hosts and guests that are gone are omitted.
     """
     now = control.clock()
-    found, total = await control.database.read(lambda tx: service.page(tx, person, limit, offset, now))
+    found, total = await control.database.read(lambda tx: host.page(tx, person, limit, offset, now))
     # Serialize directly: validating a thousand of our own rows again would take longer than the rest of the request.
     body = {"items": [vars(row) for row in found], "total": total, "limit": limit, "offset": offset}
     return Response(to_json(body), media_type="application/json", headers={"X-Total-Count": str(total)})

@@ -5,7 +5,7 @@ from typing import Any
 
 from fastapi import Request
 
-from nanny_ops.control.fleet import inventory as service
+from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.http import body_limit
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.problem import FLAT
@@ -63,9 +63,9 @@ async def report_inventory(request: Request, agent: AsAgent, control: Control) -
     parse = partial(REPORT.parse_open, raw)
     report, decoded = await compute(agent.id, parse) if len(raw) > body_limit.REPORT.size else parse()
     now = control.clock()
-    service.instant(report.at, now)
+    fleet_inventory.instant(report.at, now)
     admit(request.scope, control.limits.inventory(agent.id, now.timestamp()))
     observe, is_connected = control.legacy.observe_uptimes, control.streams.is_connected
     return await control.database.write(
-        lambda tx: service.ingest(tx, agent, report, decoded, now, observe, is_connected)
+        lambda tx: fleet_inventory.ingest(tx, agent, report, decoded, now, observe, is_connected)
     )

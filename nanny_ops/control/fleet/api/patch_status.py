@@ -5,8 +5,7 @@ from typing import Annotated
 from fastapi import Query, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
-from nanny_ops.control.fleet import patch_metrics as upkeep_metrics
-from nanny_ops.control.fleet import patch_status as service
+from nanny_ops.control.fleet import patch_metrics, patch_status
 from nanny_ops.control.fleet.api.exposition import TEXT
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router_loader import Router
@@ -31,9 +30,9 @@ async def list_upkeep(
     restart: Annotated[bool | None, Query(description="Only those that must, or need not, be restarted.")] = None,
 ) -> Listed[UpkeepRow]:
     """List pending updates of hosts and guests, most first; what was never checked is unknown."""
-    wanted = service.TargetFilter(state=state or "", support=support or "", security=security, restart=restart)
+    wanted = patch_status.TargetFilter(state=state or "", support=support or "", security=security, restart=restart)
     found, total = await control.database.read(
-        lambda tx: service.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
+        lambda tx: patch_status.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
     )
     return paging.of(found, total)
 
@@ -41,8 +40,8 @@ async def list_upkeep(
 @router.get("/metrics", response_class=Response, responses={200: TEXT})
 async def export_upkeep_metrics(person: AsPerson, control: Control) -> Response:
     """Export the pending updates of hosts and guests for Prometheus. Needs a token with the scope read."""
-    everything, now = service.TargetFilter(), control.clock()
+    everything, now = patch_status.TargetFilter(), control.clock()
     text = await control.database.read(
-        lambda tx: upkeep_metrics.exposition(service.page(tx, person, everything, service.MAX_ROWS, 0, now)[0])
+        lambda tx: patch_metrics.exposition(patch_status.page(tx, person, everything, patch_status.MAX_ROWS, 0, now)[0])
     )
     return Response(text, media_type=CONTENT_TYPE_LATEST)

@@ -7,7 +7,7 @@ from typing import Any
 from fastapi import Request
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.fleet import proxmox as service
+from nanny_ops.control.fleet import proxmox
 from nanny_ops.control.http.limit import add_quota_headers, refusal
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record
@@ -49,7 +49,7 @@ async def report_cluster(request: Request, agent: AsAgent, control: Control) -> 
     """Store an agent's report of its cluster; guests that are missing in ``guests`` are marked as gone."""
     report, body = CLUSTER.parse_open(control.legacy.rename_fields("cluster", await request.body()))
     name = f"{report.cluster_id}/{report.cluster_name}"
-    await _ingest(request, control, agent, name, partial(service.ingest_cluster, report=report, body=body))
+    await _ingest(request, control, agent, name, partial(proxmox.ingest_cluster, report=report, body=body))
     return Accepted(message=f"Cluster {report.cluster_name} noted")
 
 
@@ -57,7 +57,7 @@ async def report_cluster(request: Request, agent: AsAgent, control: Control) -> 
 async def report_node(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a node."""
     report, body = NODE.parse_open(control.legacy.rename_fields("node", await request.body()))
-    await _ingest(request, control, agent, report.name, partial(service.ingest_node, report=report, body=body))
+    await _ingest(request, control, agent, report.name, partial(proxmox.ingest_node, report=report, body=body))
     return Accepted(message=f"Node {report.name} noted")
 
 
@@ -65,7 +65,7 @@ async def report_node(request: Request, agent: AsAgent, control: Control) -> Acc
 async def report_lxc(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a container."""
     report, body = LXC.parse_open(await request.body())
-    take = partial(service.ingest_guest, report=report, body=body, observe=control.legacy.observe_uptimes)
+    take = partial(proxmox.ingest_guest, report=report, body=body, observe=control.legacy.observe_uptimes)
     await _ingest(request, control, agent, str(report.vmid), take)
     return Accepted(message=f"Container {report.vmid} noted")
 
@@ -74,7 +74,7 @@ async def report_lxc(request: Request, agent: AsAgent, control: Control) -> Acce
 async def report_qemu(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a virtual machine; disks and nets are additional keys of any number."""
     report, body = QEMU.parse_open(await request.body())
-    await _ingest(request, control, agent, str(report.vmid), partial(service.ingest_guest, report=report, body=body))
+    await _ingest(request, control, agent, str(report.vmid), partial(proxmox.ingest_guest, report=report, body=body))
     return Accepted(message=f"Virtual machine {report.vmid} noted")
 
 

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 
 from fastapi import Query
 
-from nanny_ops.control.fleet import snapshot as service
+from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router_loader import Router
@@ -51,7 +51,7 @@ async def list_snapshots(
         id_prefix=id_prefix,
     )
     found, total = await control.database.read(
-        lambda tx: service.page(tx, person, wanted, paging.limit, paging.offset, now)
+        lambda tx: snapshot.page(tx, person, wanted, paging.limit, paging.offset, now)
     )
     return paging.of(found, total)
 
@@ -59,4 +59,4 @@ async def list_snapshots(
 @router.get("/{snapshot_id}", responses=MISSING)
 async def get_snapshot(snapshot_id: str, person: AsPerson, control: Control) -> SnapshotRow:
     """Show a snapshot or backup: the order that made it, whether it exists, and the age of this information."""
-    return await control.database.read(lambda tx: service.show(tx, person, snapshot_id, control.clock()))
+    return await control.database.read(lambda tx: snapshot.show(tx, person, snapshot_id, control.clock()))

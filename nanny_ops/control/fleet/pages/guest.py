@@ -4,14 +4,15 @@ from typing import Annotated, Any
 
 from fastapi import Depends, Request, Response
 
-from nanny_ops.control.activity import event, target_detail
+from nanny_ops.control.activity import event as activity_event
+from nanny_ops.control.activity import target_detail
 from nanny_ops.control.console import shared_read
 from nanny_ops.control.console.download import csv_file
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet, guest_search, snapshot
 from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
-from nanny_ops.control.fleet.pages import chart
+from nanny_ops.control.fleet.pages import chart as chart_pages
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http.page import Paging
 from nanny_ops.protocol.clock import stamp_micros
@@ -69,17 +70,17 @@ def _row(entry: Entry) -> tuple[object, ...]:
 
 
 @router.get("/{guest_id}")
-async def show_guest(visit: AsVisit, guest_id: str, period: chart.Period = "") -> Response:
+async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period = "") -> Response:
     """Show all that is known of a guest."""
     person, now = visit.person, visit.now
 
     def read(tx: Tx) -> dict[str, Any]:
         row = fleet.measured(tx, person, "guest", guest_id)
-        events, _ = event.page(tx, person, 200, 0, "guest", fleet.object_of(row), 0)
+        events, _ = activity_event.page(tx, person, 200, 0, "guest", fleet.object_of(row), 0)
         return {
             "guest": fleet.guest(tx, person, guest_id, now),
             "target": target_detail.of_guest(tx, person, guest_id, now),
-            "usage": chart.read(tx, row, period, now),
+            "usage": chart_pages.read(tx, row, period, now),
             "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
             "events": [found for found in events if found["id"] == guest_id][:8],
         }

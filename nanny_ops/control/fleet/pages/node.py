@@ -8,8 +8,8 @@ from nanny_ops.control.activity import target_detail
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet
-from nanny_ops.control.fleet.pages import chart
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.pages import chart as chart_pages
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.http.page import Paging
@@ -37,12 +37,12 @@ async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: st
 
 
 @router.get("/{node_id}")
-async def show_node(visit: AsVisit, node_id: str, period: chart.Period = "") -> Response:
+async def show_node(visit: AsVisit, node_id: str, period: chart_pages.Period = "") -> Response:
     """Show all that is known of a node."""
     person, now = visit.person, visit.now
 
     def read(tx: Tx) -> dict[str, Any]:
-        if (row := proxmox.node(tx, node_id, person.teams)) is None:
+        if (row := proxmox_store.node(tx, node_id, person.teams)) is None:
             raise NotFound(f"There is no node '{node_id[:64]}'.")
         agent, cluster = target_detail.agent_on(tx, row), row.cluster_pk or ""
         storages = fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(cluster=cluster, node=row.name), now)
@@ -50,7 +50,7 @@ async def show_node(visit: AsVisit, node_id: str, period: chart.Period = "") -> 
         return {
             "node": fleet.node(tx, person, node_id, now),
             "target": target_detail.of_host(tx, person, agent.id, now) if agent else None,
-            "usage": chart.read(tx, row, period, now),
+            "usage": chart_pages.read(tx, row, period, now),
             "storages": _on(row, storages),
             "tasks": _on(row, tasks),
         }
@@ -58,6 +58,6 @@ async def show_node(visit: AsVisit, node_id: str, period: chart.Period = "") -> 
     return visit.render("node.html", **await visit.control.database.read(read))
 
 
-def _on(node: proxmox.Node, page: fleet.Page) -> list[dict[str, Any]]:
+def _on(node: proxmox_store.Node, page: fleet.Page) -> list[dict[str, Any]]:
     """Return what belongs to a node: outside clusters, many are called ``pve``."""
     return [row for row in page.items if (row["cluster"] or row["agent_id"]) == node.scope]

@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests, nodes, reporters
-from nanny_ops.control.fleet.store import patch_status_store as packages
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 
@@ -150,9 +150,9 @@ def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
     """
     scanned = select(upkeep.c.scope, upkeep.c.target).join(agents, agents.c.id == upkeep.c.agent_id)
     trusted = upkeep.c.team_id.in_(teams) & upkeep.c.looked_at.is_not(None) & (agents.c.status != "revoked")
-    trusted &= ~or_(*(upkeep.c.trouble.startswith(start, autoescape=True) for start in packages.INCONCLUSIVE))
+    trusted &= ~or_(*(upkeep.c.trouble.startswith(start, autoescape=True) for start in patch_status_store.INCONCLUSIVE))
     found = {(row.scope, row.target): NONE for row in tx.connection.execute(scanned.where(trusted))}
-    return found | packages.pending(tx, teams)
+    return found | patch_status_store.pending(tx, teams)
 
 
 def systems(tx: Tx, teams: Collection[str]) -> dict[str, str]:

@@ -15,10 +15,10 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import FLAT, from_error
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, AsAnyone, AsPerson, Control
-from nanny_ops.control.investigations import kind as service
+from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.investigator import Turn
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, list_orders, place_order
 from nanny_ops.errors import BadRequest, ValidationFailed
 from nanny_ops.protocol.diagnosis import DiagnosticStep
@@ -84,12 +84,14 @@ async def create_investigation(
         raise BadRequest("A model turn needs the investigation_id of an open investigation.")
     if misnamed := next((name for name in MISNAMED_FIELDS if body.get(name)), None):
         raise ValidationFailed(f"{misnamed}: name the guest in the field vmid.", field=misnamed)
-    request = service.KIND.apply_settings(_validate(REQUEST, body), control.settings)
+    request = investigation_kind.KIND.apply_settings(_validate(REQUEST, body), control.settings)
     if isinstance(caller, HostAgent):
-        operation = await control.database.write(lambda tx: service.create_own(tx, caller, request, control.clock()))
+        order = await control.database.write(
+            lambda tx: investigation_kind.create_own(tx, caller, request, control.clock())
+        )
     else:
-        operation, _ = await place_order(control, caller, "investigation", request, idempotency_key)
-    return service.KIND.to_response(operation)
+        order, _ = await place_order(control, caller, "investigation", request, idempotency_key)
+    return investigation_kind.KIND.to_response(order)
 
 
 @router.post("/{investigation_id}/messages", responses=ANSWERED)
@@ -138,7 +140,9 @@ async def list_investigations(
 async def get_investigation(investigation_id: str, caller: AsAnyone, control: Control) -> Investigation:
     """Show an investigation with its diagnosis, to members of the team and to its agent."""
     return await control.database.read(
-        lambda tx: service.KIND.to_detail(tx, service.get(tx, caller, investigation_id), control.clock())
+        lambda tx: investigation_kind.KIND.to_detail(
+            tx, investigation_kind.get(tx, caller, investigation_id), control.clock()
+        )
     )
 
 
@@ -172,12 +176,12 @@ async def report_investigation(
     investigation_id: str, body: InvestigationReport, agent: AsAgent, control: Control
 ) -> Investigation:
     """Report why an investigation ended; one that has already ended is unchanged."""
-    operation, new = await control.database.write(
-        lambda tx: service.report(tx, agent, investigation_id, body, control.clock())
+    order, new = await control.database.write(
+        lambda tx: investigation_kind.report(tx, agent, investigation_id, body, control.clock())
     )
     if new:
-        operations.count_end(control.counts, operation)
-    return service.KIND.to_response(operation)
+        lifecycle.count_end(control.counts, order)
+    return investigation_kind.KIND.to_response(order)
 
 
 def _validate(adapter: TypeAdapter[T], body: dict[str, Any]) -> T:

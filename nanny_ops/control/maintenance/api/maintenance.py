@@ -8,7 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.maintenance import kind as service
+from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, strict
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceAction, MaintenanceRequest
 
@@ -41,12 +41,12 @@ async def create_maintenance(
 
     With the mode ``dry-run`` nothing is changed, and ``nodes`` holds the plan once the maintenance has ended.
     """
-    operation, new = await agent_query.place(
-        control, lambda tx: service.place(tx, person, body, idempotency_key, control.clock())
+    order, new = await agent_query.place(
+        control, lambda tx: maintenance_kind.place(tx, person, body, idempotency_key, control.clock())
     )
     response.status_code = 201 if new else 200
-    response.headers["Location"] = f"{router.prefix}/{operation.id}"
-    return service.KIND.to_response(operation)
+    response.headers["Location"] = f"{router.prefix}/{order.id}"
+    return maintenance_kind.KIND.to_response(order)
 
 
 add_routes(
@@ -79,6 +79,6 @@ async def _act(
     control: State, person: Person, key: str, action: MaintenanceAction, *, force: bool = False
 ) -> Maintenance:
     changed = await control.database.write(
-        lambda tx: service.act(tx, person, key, action, control.clock(), force=force)
+        lambda tx: maintenance_kind.act(tx, person, key, action, control.clock(), force=force)
     )
-    return service.KIND.to_response(changed)
+    return maintenance_kind.KIND.to_response(changed)

@@ -7,8 +7,7 @@ from fastapi import Query
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, Control, State
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as service
+from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.patching import recovery
 from nanny_ops.errors import Forbidden, TargetBusy
@@ -36,7 +35,7 @@ async def list_open_operations(
     """List the agent's open operations, oldest first; each item is a channel and a record."""
     if agent_id != agent.id:
         raise Forbidden("An agent may only ask for its own operations.")
-    return OpenOperations(items=await control.database.read(lambda tx: service.open_for(tx, agent)))
+    return OpenOperations(items=await control.database.read(lambda tx: lifecycle.open_for(tx, agent)))
 
 
 @router.post("/api/operations/{operation_id}/ack", responses=WAITS)
@@ -44,7 +43,7 @@ async def acknowledge_operation(operation_id: str, body: Ack, agent: AsAgent, co
     """Record that the agent has received the order, or start it; ``proceed`` says whether the agent should continue."""
     bounds = bounds_of(control.settings)
     reply = await control.database.write(
-        lambda tx: lease.acknowledge(tx, agent, operation_id, body, control.clock(), bounds)
+        lambda tx: leases.acknowledge(tx, agent, operation_id, body, control.clock(), bounds)
     )
     return to_answer(control, reply)
 
@@ -55,7 +54,7 @@ async def renew_operation_lease(
 ) -> AckAnswer:
     """Renew the lease of a running operation; ``proceed`` says whether the agent should continue."""
     renewal, now = body or Renew(), control.clock()
-    return await control.database.write(lambda tx: lease.renew(tx, agent, operation_id, renewal, now))
+    return await control.database.write(lambda tx: leases.renew(tx, agent, operation_id, renewal, now))
 
 
 @router.post("/api/operations/lost")
@@ -71,10 +70,10 @@ async def recover_operation(operation_id: str, body: RecoveredOrder, agent: AsAg
     return await control.database.write(lambda tx: recovery.recover(tx, agent, operation_id, body, control.clock()))
 
 
-def to_answer(control: State, reply: lease.Reply) -> AckAnswer:
+def to_answer(control: State, reply: leases.Reply) -> AckAnswer:
     """Return the response for a reply, and count an ended order. Raises the reply's error if the agent must wait."""
     if reply.ended is not None:
-        service.count_end(control.counts, reply.ended)
+        lifecycle.count_end(control.counts, reply.ended)
     if reply.answer is None:
         control.counts.deferrals.labels(reply.bound).inc()
         raise reply.wait or TargetBusy

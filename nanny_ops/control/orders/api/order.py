@@ -18,11 +18,9 @@ from nanny_ops.control.http.page import Listed, Page, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, Control, State
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_kind as kinds
-from nanny_ops.control.orders import order_service as service
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import lifecycle, order_kind, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderResult, OrderResultAnswer
@@ -66,15 +64,17 @@ class Route:
     examples: dict[str, Any] = field(default_factory=dict)
 
 
-async def place_order(control: State, person: Person, kind: AnyKind, request: Any, key: str) -> tuple[Operation, bool]:
+async def place_order(
+    control: State, person: Person, kind: AnyKind, request: Any, key: str
+) -> tuple[StoredOrder, bool]:
     """Place an order; return it, and whether it is new. Raises as :func:`service.place` does."""
-    request = kinds.find(kind).apply_settings(request, control.settings)
+    request = order_kind.find(kind).apply_settings(request, control.settings)
 
-    def place(tx: Tx) -> tuple[Operation, bool]:
-        operation, new = service.place(tx, person, kind, request, key, control.clock())
+    def place(tx: Tx) -> tuple[StoredOrder, bool]:
+        order, new = order_service.place(tx, person, kind, request, key, control.clock())
         if new and kind == "investigation":
-            threads.create_for_investigation(tx, operation)
-        return operation, new
+            threads.create_for_investigation(tx, order)
+        return order, new
 
     return await agent_query.place(control, place)
 
@@ -83,8 +83,8 @@ async def list_orders(control: State, person: Person, kind: AnyKind, paging: Pag
     """Return a page of orders of one kind, newest first."""
 
     def read(tx: Tx) -> tuple[list[Any], int]:
-        found, total = store.page(tx, kind, person.teams, paging.limit, paging.offset, **filters)
-        return kinds.find(kind).to_responses(tx, found, control.clock()), total
+        found, total = order_store.page(tx, kind, person.teams, paging.limit, paging.offset, **filters)
+        return order_kind.find(kind).to_responses(tx, found, control.clock()), total
 
     return paging.of(*await control.database.read(read))
 
@@ -93,29 +93,29 @@ async def get_order_as(control: State, person: Person, order_id: str, kind: AnyK
     """Return an order of one kind with all its details. Raises NotFound."""
     now = control.clock()
     return await control.database.read(
-        lambda tx: kinds.find(kind).to_detail(tx, service.get(tx, person, order_id, kind), now)
+        lambda tx: order_kind.find(kind).to_detail(tx, order_service.get(tx, person, order_id, kind), now)
     )
 
 
-async def cancel_order_as(control: State, person: Person, order_id: str, kind: AnyKind | None = None) -> Operation:
+async def cancel_order_as(control: State, person: Person, order_id: str, kind: AnyKind | None = None) -> StoredOrder:
     """Cancel an order and return it. Raises as :func:`service.cancel` does."""
-    operation, ended = await control.database.write(
-        lambda tx: service.cancel(tx, person, order_id, control.clock(), kind)
+    order, ended = await control.database.write(
+        lambda tx: order_service.cancel(tx, person, order_id, control.clock(), kind)
     )
     if ended:
-        operations.count_end(control.counts, operation)
-    return operation
+        lifecycle.count_end(control.counts, order)
+    return order
 
 
 async def end_order(
     control: State, agent: Any, order_id: str, result: Any, kind: AnyKind | None = None
 ) -> OrderResultAnswer:
     """Store the result of an order. Raises as :func:`service.end` does."""
-    operation, new = await control.database.write(
-        lambda tx: service.end(tx, agent, order_id, result, control.clock(), kind)
+    order, new = await control.database.write(
+        lambda tx: order_service.end(tx, agent, order_id, result, control.clock(), kind)
     )
     if new:
-        operations.count_end(control.counts, operation)
+        lifecycle.count_end(control.counts, order)
     return OrderResultAnswer(success=True, new=new)
 
 
@@ -124,14 +124,14 @@ def add_routes(routes: APIRouter, kind: AnyKind, **documented: Route) -> None:
 
     ``documented`` names those wanted: ``create``, ``list``, ``get``, ``cancel`` and ``result``.
     """
-    handler, plural = kinds.find(kind), routes.prefix.rpartition("/")[2]
+    handler, plural = order_kind.find(kind), routes.prefix.rpartition("/")[2]
 
-    def add(name: str, method: str, path: str, endpoint: Any, operation: str, **more: Any) -> None:
+    def add(name: str, method: str, path: str, endpoint: Any, order: str, **more: Any) -> None:
         if route := documented.get(name):
             errors = FLAT if name == "result" else {}  # which agents send
             more = {"response_model": handler.response, "responses": {**errors, **route.responses}, **more}
             routes.add_api_route(
-                path, endpoint, methods=[method], name=operation, summary=None, description=route.description, **more
+                path, endpoint, methods=[method], name=order, summary=None, description=route.description, **more
             )
 
     examples = documented["create"].examples if "create" in documented else {}
@@ -142,10 +142,10 @@ def add_routes(routes: APIRouter, kind: AnyKind, **documented: Route) -> None:
     async def create(
         body: request_model, person: AsPerson, control: Control, response: Response, idempotency_key: Key = ""
     ) -> Any:
-        operation, new = await place_order(control, person, kind, body, idempotency_key)
+        order, new = await place_order(control, person, kind, body, idempotency_key)
         response.status_code = 201 if new else 200
-        response.headers["Location"] = f"{routes.prefix}/{operation.id}"
-        return handler.to_response(operation)
+        response.headers["Location"] = f"{routes.prefix}/{order.id}"
+        return handler.to_response(order)
 
     async def list_(person: AsPerson, control: Control, paging: Paging, filters: Filters) -> Any:
         return await list_orders(control, person, kind, paging, filters)
@@ -194,14 +194,14 @@ CREATE_RESPONSES: Responses = {
         "or the key was used for another request"
     },
 }
-PLACEABLE = [name for name in kinds.NAMES if not kinds.find(name).placed_by]
+PLACEABLE = [name for name in order_kind.NAMES if not order_kind.find(name).placed_by]
 
 
 def _require_placeable(body: Any) -> Any:
     """Return the body. Raises ValidationFailed for a kind that another route places, and names that route."""
     name = body.get("kind") if isinstance(body, dict) else None
-    if name in kinds.NAMES and name not in PLACEABLE:
-        problem = f"an order of the kind {name} is placed by {kinds.find(name).placed_by}."
+    if name in order_kind.NAMES and name not in PLACEABLE:
+        problem = f"an order of the kind {name} is placed by {order_kind.find(name).placed_by}."
         raise ValidationFailed(f"kind: {problem}", field="kind", fields=[{"field": "kind", "problem": problem}])
     return body
 
@@ -209,7 +209,7 @@ def _require_placeable(body: Any) -> Any:
 #: A request for an order of one of these kinds, which its field ``kind`` names.
 NewOrder: Any = Annotated[
     Union[  # noqa: UP007
-        tuple(strict(kinds.find(name).request, f"New{name.title()}", kind=Literal[name]) for name in PLACEABLE)
+        tuple(strict(order_kind.find(name).request, f"New{name.title()}", kind=Literal[name]) for name in PLACEABLE)
     ],
     Discriminator("kind"),
     BeforeValidator(_require_placeable),
@@ -221,11 +221,13 @@ async def create_order(
     body: NewOrder, person: AsPerson, control: Control, response: Response, idempotency_key: Key = ""
 ) -> Order:
     """Place an order for one host or guest; needs the role operator. Kinds not listed have routes of their own."""
-    request = kinds.find(body.kind).request(**{name: value for name, value in vars(body).items() if name != "kind"})
-    operation, new = await place_order(control, person, body.kind, request, idempotency_key)
+    request = order_kind.find(body.kind).request(
+        **{name: value for name, value in vars(body).items() if name != "kind"}
+    )
+    order, new = await place_order(control, person, body.kind, request, idempotency_key)
     response.status_code = 201 if new else 200
-    response.headers["Location"] = f"/api/orders/{operation.id}"
-    return kinds.to_order(operation)
+    response.headers["Location"] = f"/api/orders/{order.id}"
+    return order_kind.to_order(order)
 
 
 @router.get("", name="list_orders")
@@ -240,21 +242,21 @@ async def list_all(
     """List orders of all kinds, newest first; all filters must match."""
     given = {**filters, **({"batch_id": parent_id.lower()} if parent_id else {})}
     found, total = await control.database.read(
-        lambda tx: store.page(tx, kind, person.teams, paging.limit, paging.offset, **given)
+        lambda tx: order_store.page(tx, kind, person.teams, paging.limit, paging.offset, **given)
     )
-    return paging.of([kinds.to_order(operation) for operation in found], total)
+    return paging.of([order_kind.to_order(order) for order in found], total)
 
 
 @router.get("/{order_id}", responses=dict(MISSING))
 async def get_order(order_id: str, person: AsPerson, control: Control) -> Order:
     """Show an order of any kind."""
-    return kinds.to_order(await control.database.read(lambda tx: service.get(tx, person, order_id)))
+    return order_kind.to_order(await control.database.read(lambda tx: order_service.get(tx, person, order_id)))
 
 
 @router.post("/{order_id}/cancel", responses={**MISSING, 409: {"description": "It has ended, or cannot be stopped"}})
 async def cancel_order(order_id: str, person: AsPerson, control: Control) -> Order:
     """Cancel an order of any kind; needs the role operator, or admin for a playbook run."""
-    return kinds.to_order(await cancel_order_as(control, person, order_id))
+    return order_kind.to_order(await cancel_order_as(control, person, order_id))
 
 
 @router.post("/{order_id}/result", responses={**FLAT, **MISSING, 409: {"description": "Another claim holds the lease"}})

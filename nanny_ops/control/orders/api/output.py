@@ -15,7 +15,7 @@ from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, Control, outputs_of
 from nanny_ops.control.orders import output
 from nanny_ops.control.orders.store.output_store import Outputs, Stream
-from nanny_ops.control.patching import result as results
+from nanny_ops.control.patching import result
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.clock import stamp_micros
 from nanny_ops.protocol.operation import ENDED, OutputChunk, Status
@@ -80,12 +80,12 @@ async def get_patch_stderr(
 )
 async def append_operation_output(operation_id: str, body: OutputChunk, agent: AsAgent, control: Control) -> Response:
     """Store a chunk of a running script's output; a repeated chunk is stored once."""
-    operation = await control.database.read(lambda tx: results.with_script(tx, agent, operation_id))
-    if Status(operation.status) in ENDED:
-        raise Conflict(f"The operation is {operation.status}.", status=operation.status)
-    size = await asyncio.to_thread(_append, outputs_of(control), operation.id, body)
+    order = await control.database.read(lambda tx: result.with_script(tx, agent, operation_id))
+    if Status(order.status) in ENDED:
+        raise Conflict(f"The operation is {order.status}.", status=order.status)
+    size = await asyncio.to_thread(_append, outputs_of(control), order.id, body)
     await control.database.write(
-        lambda tx: results.report_output(tx, agent, operation.id, body.stream, size, control.clock()), durable=False
+        lambda tx: result.report_output(tx, agent, order.id, body.stream, size, control.clock()), durable=False
     )
     return Response(status_code=204)
 
@@ -100,17 +100,17 @@ Window = tuple[int, int | None, bool]
 
 
 async def _show(operation_id: str, person: AsPerson, control: Control, stream: Stream, window: Window) -> Response:
-    operation = await control.database.read(
+    order = await control.database.read(
         lambda tx: output.readable(tx, person, operation_id, "patch", stream, control.clock())
     )
-    receipt = (operation.result or {}).get("receipt")
-    file = await asyncio.to_thread(outputs_of(control).find, operation.id, receipt, stream)
-    headers = {**HEADERS, "X-Operation-Status": operation.status}
+    receipt = (order.result or {}).get("receipt")
+    file = await asyncio.to_thread(outputs_of(control).find, order.id, receipt, stream)
+    headers = {**HEADERS, "X-Operation-Status": order.status}
     if file is None:
-        if operation.outputs_dropped_at is not None:
-            raise NotFound(f"What the script printed was deleted on {stamp_micros(operation.outputs_dropped_at)}.")
-        if Status(operation.status) in ENDED:
-            raise NotFound(f"The operation is {operation.status} and left no {stream}.")
+        if order.outputs_dropped_at is not None:
+            raise NotFound(f"What the script printed was deleted on {stamp_micros(order.outputs_dropped_at)}.")
+        if Status(order.status) in ENDED:
+            raise NotFound(f"The operation is {order.status} and left no {stream}.")
         return Response(b"", media_type="text/plain", headers=headers)
     return await asyncio.to_thread(_answer, file, window, headers)
 

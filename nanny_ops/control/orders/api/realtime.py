@@ -8,7 +8,7 @@ from pydantic import TypeAdapter
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import duplicate
+from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.http.body_limit import REPORT
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.problem import FLAT
@@ -16,7 +16,7 @@ from nanny_ops.control.http.request_body import read_of, validated
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, Control, Peer, State, host_agent, peer_of, session
 from nanny_ops.control.http.streams import UNBOUND_LIFETIME, StreamResponse, notice, with_id
-from nanny_ops.control.orders import replay as service
+from nanny_ops.control.orders import replay
 from nanny_ops.control.support.limit import Quota
 from nanny_ops.errors import Forbidden, NotFound, RateLimited, UnknownChannel
 from nanny_ops.protocol.realtime import CHANNELS, Gap, Subscribe
@@ -115,7 +115,7 @@ async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
     stream.translate = control.legacy.to_event if is_older else None
     stream.process = body.process
     replaced = control.streams.bind(stream, agent.id, agent.id, frozenset(body.subscriptions))
-    missed = await control.streams.replays.get(service.Subscription(agent.id, stream.topics, stream.last_seen))
+    missed = await control.streams.replays.get(replay.Subscription(agent.id, stream.topics, stream.last_seen))
     items = [item for item in missed.items if not is_older or control.legacy.may_repeat(item.payload)]
     frames = [(item.seq, data) for item in items if (data := stream.encode(item.seq, item.payload)) is not None]
     if missed.gap is not None and stream.translate is None:
@@ -134,7 +134,7 @@ def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]
 async def _record_replacement(control: State, agent: HostAgent, old: str, new: str) -> None:
     now = control.clock()
     if reason := control.replacements.note(agent.id, now, old, new):
-        await control.database.write(lambda tx: duplicate.flag(tx, agent.id, reason, now))
+        await control.database.write(lambda tx: duplicate_service.flag(tx, agent.id, reason, now))
 
 
 DIRECT = {("GET", "/api/realtime"): open_directly, ("POST", "/api/realtime"): subscribe_directly}

@@ -10,10 +10,10 @@ from nanny_ops.control.console.download import csv_file
 from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.orders import order_service as service
-from nanny_ops.control.orders.api import order as api
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.api import order as order_api
 from nanny_ops.control.orders.pages.output import read_progress
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import review as patch_review
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.reboot import RebootRequest
@@ -43,13 +43,13 @@ async def list_orders(
 @router.get("/orders/{order_id}")
 async def show_order(visit: AsVisit, order_id: str) -> Response:
     """Show an order while it runs, and its result."""
-    order = await visit.control.database.read(lambda tx: service.get(tx, visit.person, order_id))
+    order = await visit.control.database.read(lambda tx: order_service.get(tx, visit.person, order_id))
     if order.kind in PAGES:
         return visit.redirect(f"/console/{PAGES[order.kind]}/{order.id}")
 
     def read(tx: Tx) -> dict[str, Any]:
         (row,) = order_history.with_names(tx, [order])
-        detail = patch.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
+        detail = patch_kind.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
         return {"row": row, "patch": detail, "left": patch_review.count_skipped(tx, [order])}
 
     values = await visit.control.database.read(read)
@@ -61,7 +61,7 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
 @router.get("/orders/{order_id}/packages.csv")
 async def download_packages(visit: AsVisit, order_id: str) -> Response:
     """Download the packages that a patch has changed, or would change."""
-    found = await api.get_order_as(visit.control, visit.person, order_id, "patch")
+    found = await order_api.get_order_as(visit.control, visit.person, order_id, "patch")
     rows = [[getattr(change, name) for name in PACKAGE_COLUMNS] for change in found.package_list or ()]
     return csv_file(found.id, PACKAGE_COLUMNS, rows)
 
@@ -69,7 +69,7 @@ async def download_packages(visit: AsVisit, order_id: str) -> Response:
 @router.post("/orders/{order_id}/cancel")
 async def cancel_order(visit: AsVisit, order_id: str) -> Response:
     """Cancel an order."""
-    await api.cancel_order_as(visit.control, visit.person, order_id)
+    await order_api.cancel_order_as(visit.control, visit.person, order_id)
     return visit.back()
 
 
@@ -78,5 +78,5 @@ async def create_reboot(visit: AsVisit) -> Response:
     """Order a reboot, once however often its form is sent."""
     sent = await visit.request.form()
     request = parse(RebootRequest, dict(sent))
-    order, _ = await api.place_order(visit.control, visit.person, "reboot", request, str(sent.get("key", "")))
+    order, _ = await order_api.place_order(visit.control, visit.person, "reboot", request, str(sent.get("key", "")))
     return visit.redirect(f"/console/orders/{order.id}")

@@ -9,12 +9,12 @@ from typing import Any, NamedTuple
 from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.console.page import Visit
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http.state import outputs_of
-from nanny_ops.control.orders.api import output as api
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.api import output as output_api
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import STREAMS, Stream
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.patch_report import MAX_STEPS
@@ -46,11 +46,13 @@ class Progress:
     refusal: str = ""
 
 
-async def read_progress(visit: Visit, order: Operation) -> Progress:
+async def read_progress(visit: Visit, order: StoredOrder) -> Progress:
     """Return the progress of a patch; outputs need the same rights as in the API, and reading them is audited."""
-    logged = await visit.control.database.read(lambda tx: events.of_order(tx, order.id, 0, 2 * MAX_STEPS, type_=STEP))
+    logged = await visit.control.database.read(
+        lambda tx: event_store.of_order(tx, order.id, 0, 2 * MAX_STEPS, type_=STEP)
+    )
     steps = list({event.data["number"]: event.data for event in logged}.values())
-    progress = Progress(order.id, order.status in OPEN, Meter(planned(patch.to_response(order))), steps)
+    progress = Progress(order.id, order.status in OPEN, Meter(planned(patch_kind.to_response(order))), steps)
     for step in steps:
         progress.meter.record_step(step)
     for stream in STREAMS:
@@ -67,10 +69,10 @@ async def read_progress(visit: Visit, order: Operation) -> Progress:
     return progress
 
 
-async def _read_tail(visit: Visit, order: Operation, stream: Stream) -> Tail:
+async def _read_tail(visit: Visit, order: StoredOrder, stream: Stream) -> Tail:
     sizes = await asyncio.to_thread(outputs_of(visit.control).sizes, order.id, (order.result or {}).get("receipt"))
     offset = max(0, sizes[stream] - TAIL)
-    get = api.get_patch_stdout if stream == "stdout" else api.get_patch_stderr
+    get = output_api.get_patch_stdout if stream == "stdout" else output_api.get_patch_stderr
     response = await get(order.id, visit.person, visit.control, offset)
     pieces = [piece async for piece in response.body_iterator] if isinstance(response, StreamingResponse) else []
     text = b"".join(piece for piece in pieces if isinstance(piece, bytes))[-TAIL:].decode(errors="replace")

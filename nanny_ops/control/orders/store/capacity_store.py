@@ -5,7 +5,7 @@ from sqlalchemy import bindparam, func
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.orders.store.lease_store import CLUSTER_OF, HOLDS, WAITS, WITH_AGENT
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 
 #: Maximum waiting orders that are considered; later ones wait for these in any case.
 MAX_QUEUED = 500
@@ -22,12 +22,12 @@ def scope_of(tx: Tx, agent_id: str) -> str:
     return tx.connection.execute(CLUSTER_OF, {"agent": agent_id}).scalar() or agent_id
 
 
-def running(tx: Tx, scope: str, now: int) -> list[Operation]:
+def running(tx: Tx, scope: str, now: int) -> list[StoredOrder]:
     """Return the patches for which a target is held."""
-    return [Operation(**row._mapping) for row in tx.connection.execute(_RUNNING, {"scope": scope, "now": now})]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(_RUNNING, {"scope": scope, "now": now})]
 
 
-def list_queued(tx: Tx, scope: str, now: int, queued_since: int) -> list[Operation]:
+def list_queued(tx: Tx, scope: str, now: int, queued_since: int) -> list[StoredOrder]:
     """Return the patches that have asked to start since an instant and must wait, the oldest first."""
     rows = tx.connection.execute(_QUEUED, {"scope": scope, "now": now, "since": queued_since})
-    return [Operation(**row._mapping) for row in rows]
+    return [StoredOrder(**row._mapping) for row in rows]

@@ -10,7 +10,7 @@ from sqlalchemy import bindparam, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN, Status
 
 
@@ -41,10 +41,10 @@ def list_open(tx: Tx, kinds: Collection[str]) -> list[OpenJob]:
     return [OpenJob(*row) for row in tx.connection.execute(_OPEN, {"kinds": list(kinds)})]
 
 
-def lock(tx: Tx, order_id: str) -> Operation | None:
+def lock(tx: Tx, order_id: str) -> StoredOrder | None:
     """Return a job of any team, locked until the commit."""
     row = tx.connection.execute(_LOCK, {"order_id": order_id}).first()
-    return None if row is None else Operation(**row._mapping)
+    return None if row is None else StoredOrder(**row._mapping)
 
 
 def change_claimed(tx: Tx, holder: str, ids: Collection[str], **values: int | None) -> None:

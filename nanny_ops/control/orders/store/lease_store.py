@@ -4,7 +4,7 @@ from sqlalchemy import BindParameter, ColumnElement, bindparam, case, func, sele
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN, Status
 
 NOT_STARTED = OPEN - {Status.RUNNING}
@@ -51,19 +51,19 @@ def scope_of(tx: Tx, agent_id: str, vmid: int | None) -> str:
     return (tx.connection.execute(CLUSTER_OF, {"agent": agent_id}).scalar() if vmid is not None else None) or agent_id
 
 
-def on_target(tx: Tx, scope: str, target: str, now: int) -> Operation | None:
+def on_target(tx: Tx, scope: str, target: str, now: int) -> StoredOrder | None:
     """Return the operation that a target is held for, if any."""
     row = tx.connection.execute(_HOLDER, {"scope": scope, "target": target, "now": now}).first()
-    return None if row is None else Operation(**row._mapping)
+    return None if row is None else StoredOrder(**row._mapping)
 
 
-def waiting(tx: Tx, scope: str, target: str, now: int, queued_since: int) -> list[Operation]:
+def waiting(tx: Tx, scope: str, target: str, now: int, queued_since: int) -> list[StoredOrder]:
     """Return the orders that have asked for a target since an instant and wait for it, the oldest first."""
     rows = tx.connection.execute(_WAITERS, {"scope": scope, "target": target, "now": now, "since": queued_since})
-    return [Operation(**row._mapping) for row in rows]
+    return [StoredOrder(**row._mapping) for row in rows]
 
 
-def list_expired(tx: Tx, now: int, limit: int) -> list[Operation]:
+def list_expired(tx: Tx, now: int, limit: int) -> list[StoredOrder]:
     """Return running operations whose lease has expired and that are not marked yet."""
     rows = tx.connection.execute(tx.held(_EXPIRED, pass_over=True), {"now": now, "most": limit})
-    return [Operation(**row._mapping) for row in rows]
+    return [StoredOrder(**row._mapping) for row in rows]

@@ -42,7 +42,7 @@ OVERDUE = (
 
 
 @dataclass(frozen=True)
-class Operation:
+class StoredOrder:
     """An order. ``target`` is ``host``, a guest such as ``lxc:101``, or ``fleet``, for which ``agent_id`` is empty."""
 
     id: str
@@ -76,54 +76,54 @@ class Operation:
     outputs_dropped_at: int | None = None
 
 
-def add(tx: Tx, operation: Operation) -> None:
+def add(tx: Tx, order: StoredOrder) -> None:
     """Write a new operation."""
-    tx.execute(ADD, vars(operation))
+    tx.execute(ADD, vars(order))
 
 
-def get(tx: Tx, operation_id: str, kind: str | None, teams: Collection[str]) -> Operation | None:
+def get(tx: Tx, operation_id: str, kind: str | None, teams: Collection[str]) -> StoredOrder | None:
     """Find an operation of these teams, of one kind or of any."""
     query = tx.held(OF_TEAMS if kind is None else OF_KIND)
     return _operation(tx.connection.execute(query, {"id": operation_id, "teams": list(teams), "kind": kind}).first())
 
 
-def of_agent(tx: Tx, operation_id: str, agent_id: str) -> Operation | None:
+def of_agent(tx: Tx, operation_id: str, agent_id: str) -> StoredOrder | None:
     """Find an operation of an agent."""
     return _operation(tx.connection.execute(tx.held(OF_AGENT), {"id": operation_id, "agent": agent_id}).first())
 
 
-def find(tx: Tx, operation_id: str) -> Operation | None:
+def find(tx: Tx, operation_id: str) -> StoredOrder | None:
     """Find an operation of anybody: only to distinguish a foreign order from an unknown id."""
     return _operation(tx.connection.execute(BY_ID, {"id": operation_id}).first())
 
 
-def get_many(tx: Tx, ids: Collection[str]) -> dict[str, Operation]:
+def get_many(tx: Tx, ids: Collection[str]) -> dict[str, StoredOrder]:
     """Return these operations, of anybody, by id."""
     rows = tx.connection.execute(select(operations).where(operations.c.id.in_(ids))) if ids else ()
-    return {row.id: Operation(**row._mapping) for row in rows}
+    return {row.id: StoredOrder(**row._mapping) for row in rows}
 
 
-def open_of(tx: Tx, agent_id: str) -> list[Operation]:
+def open_of(tx: Tx, agent_id: str) -> list[StoredOrder]:
     """Return an agent's open operations, oldest first."""
     return open_by_agent(tx, [agent_id])[agent_id]
 
 
-def open_by_agent(tx: Tx, agent_ids: Collection[str]) -> dict[str, list[Operation]]:
+def open_by_agent(tx: Tx, agent_ids: Collection[str]) -> dict[str, list[StoredOrder]]:
     """Return the open operations of each of these agents, oldest first."""
-    found: dict[str, list[Operation]] = {agent_id: [] for agent_id in agent_ids}
+    found: dict[str, list[StoredOrder]] = {agent_id: [] for agent_id in agent_ids}
     for row in tx.connection.execute(OPEN_OF, {"agents": list(found)}) if found else ():
-        found[row.agent_id].append(Operation(**row._mapping))
+        found[row.agent_id].append(StoredOrder(**row._mapping))
     return found
 
 
-def open_patches(tx: Tx, team_id: str) -> list[Operation]:
+def open_patches(tx: Tx, team_id: str) -> list[StoredOrder]:
     """Return a team's patches that have not ended, oldest first."""
     chosen = (operations.c.team_id == team_id) & (operations.c.kind == "patch") & operations.c.status.in_(OPEN)
     rows = tx.connection.execute(select(operations).where(chosen).order_by(operations.c.created_at, operations.c.id))
-    return [Operation(**row._mapping) for row in rows]
+    return [StoredOrder(**row._mapping) for row in rows]
 
 
-def by_request_key(tx: Tx, key: str, since: int) -> Operation | None:
+def by_request_key(tx: Tx, key: str, since: int) -> StoredOrder | None:
     """Find the newest operation with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
@@ -132,7 +132,7 @@ def by_request_key(tx: Tx, key: str, since: int) -> Operation | None:
 
 def page(
     tx: Tx, kind: str | None, teams: Collection[str], limit: int, offset: int, **filters: Any
-) -> tuple[list[Operation], int]:
+) -> tuple[list[StoredOrder], int]:
     """Return a page of one kind or of all, newest first, and how many there are.
 
     Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough.
@@ -149,13 +149,13 @@ def page(
     newest = select(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
     rows = tx.connection.execute(newest.limit(limit).offset(offset))
     total = tx.connection.execute(select(func.count()).select_from(operations).where(chosen)).scalar_one()
-    return [Operation(**row._mapping) for row in rows], total
+    return [StoredOrder(**row._mapping) for row in rows], total
 
 
-def overdue(tx: Tx, now: int, limit: int) -> list[Operation]:
+def overdue(tx: Tx, now: int, limit: int) -> list[StoredOrder]:
     """Return open operations whose expiry has passed, oldest first."""
     rows = tx.connection.execute(tx.held(OVERDUE, pass_over=True), {"now": now, "most": limit})
-    return [Operation(**row._mapping) for row in rows]
+    return [StoredOrder(**row._mapping) for row in rows]
 
 
 def change(tx: Tx, operation_id: str, **values: Any) -> None:
@@ -172,5 +172,5 @@ def _update_statement(names: tuple[str, ...]) -> Executable:
     return statement.values({name: bindparam(f"new_{name}") for name in names})
 
 
-def _operation(row: Row[Any] | None) -> Operation | None:
-    return None if row is None else Operation(**row._mapping)
+def _operation(row: Row[Any] | None) -> StoredOrder | None:
+    return None if row is None else StoredOrder(**row._mapping)

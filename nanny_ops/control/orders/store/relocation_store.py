@@ -6,7 +6,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.proxmox import guests, reporters
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.inventory import UNNAMED
 
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
@@ -25,7 +25,7 @@ _MISPLACED = (
 _ONE_MISPLACED = _MISPLACED.where(operations.c.id == bindparam("id"))
 
 
-def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Operation, str, str | None]]:
+def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[StoredOrder, str, str | None]]:
     """Return such orders, oldest first, with the guest's node (empty if the guest is gone) and the agent there, if any.
 
     With ``operation_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
@@ -39,7 +39,7 @@ def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Ope
         values = dict(row._mapping)
         node, gone, place = values.pop("guest_node"), values.pop("guest_gone_at"), values.pop("guest_scope")
         located = None if gone is not None else _agent_on(tx, place, node)
-        strays.append((Operation(**values), "" if gone is not None else node, located))
+        strays.append((StoredOrder(**values), "" if gone is not None else node, located))
     return strays
 
 

@@ -10,10 +10,9 @@ from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.api.order import KEY_LENGTH
-from nanny_ops.control.patching import batches as service
-from nanny_ops.control.patching import options
+from nanny_ops.control.patching import batches, options
 from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch
 
 router = Router(prefix="/api/patch-batches", tags=["patches"])
@@ -63,16 +62,16 @@ async def create_patch_batch(
     terms = options.with_defaults(body.order, defaults.snapshot_keep, defaults.snapshot_max_age_hours)
     request = replace(body, order=terms)
     planned = await agent_query.plan(
-        control, lambda tx: service.plan(tx, person, request, idempotency_key, control.clock())
+        control, lambda tx: batches.plan(tx, person, request, idempotency_key, control.clock())
     )
     if planned.dry:
         response.status_code = 200
-        return service.preview(planned)
+        return batches.preview(planned)
     if not planned.repeated:
-        planned = await agent_query.place(control, lambda tx: service.place(tx, planned, control.clock()))
+        planned = await agent_query.place(control, lambda tx: batches.place(tx, planned, control.clock()))
     response.status_code = 200 if planned.repeated else 201
     response.headers["Location"] = f"/api/patch-batches/{planned.batch.id}"
-    return await control.database.read(lambda tx: service.detail(tx, planned.batch))
+    return await control.database.read(lambda tx: batches.detail(tx, planned.batch))
 
 
 @router.get("")
@@ -81,7 +80,7 @@ async def list_patch_batches(
 ) -> Listed[PatchBatch]:
     """List batches, newest first, without their targets."""
     found, total = await control.database.read(
-        lambda tx: service.page(tx, person, paging.limit, paging.offset, id_prefix)
+        lambda tx: batches.page(tx, person, paging.limit, paging.offset, id_prefix)
     )
     return paging.of(found, total)
 
@@ -89,7 +88,7 @@ async def list_patch_batches(
 @router.get("/{batch_id}", responses=MISSING)
 async def get_patch_batch(batch_id: str, person: AsPerson, control: Control) -> PatchBatch:
     """Show a batch: the status of each order, and the skipped targets with reasons."""
-    return await control.database.read(lambda tx: service.detail(tx, service.visible(tx, person, batch_id)))
+    return await control.database.read(lambda tx: batches.detail(tx, batches.visible(tx, person, batch_id)))
 
 
 @router.post("/{batch_id}/cancel", responses=MISSING)
@@ -98,9 +97,9 @@ async def cancel_patch_batch(batch_id: str, person: AsPerson, control: Control) 
     number, more = 0, True
     while more:
         ended, more = await control.database.write(
-            partial(service.withdraw, person=person, key=batch_id, now=control.clock(), before=number)
+            partial(batches.withdraw, person=person, key=batch_id, now=control.clock(), before=number)
         )
         number += len(ended)
-        for operation in ended:
-            operations.count_end(control.counts, operation)
-    return await control.database.read(lambda tx: service.detail(tx, service.visible(tx, person, batch_id)))
+        for order in ended:
+            lifecycle.count_end(control.counts, order)
+    return await control.database.read(lambda tx: batches.detail(tx, batches.visible(tx, person, batch_id)))

@@ -9,8 +9,8 @@ from fastapi import Body, Query, Response
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.patching import hold_admin as service
-from nanny_ops.control.patching.store import hold_store as store
+from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
@@ -48,10 +48,10 @@ async def create_package_exception(
 ) -> PackageException:
     """Hold a package back in all future orders and those that have not started. Needs the role operator."""
     now = control.clock()
-    row, new = await control.database.write(lambda tx: service.add(tx, person, body, now))
+    row, new = await control.database.write(lambda tx: hold_admin.add(tx, person, body, now))
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/package-exceptions/{row.id}"
-    hint = await control.database.read(lambda tx: service.hint(tx, row))
+    hint = await control.database.read(lambda tx: hold_admin.hint(tx, row))
     return replace(await _with_reach(control, row, now), hint=hint)
 
 
@@ -66,26 +66,28 @@ async def list_package_exceptions(
     """List exceptions, newest first, including ended ones."""
     now = control.clock()
     found, total = await control.database.read(
-        lambda tx: store.page(tx, person.teams, paging.limit, paging.offset, micros(now) if active else None, id_prefix)
+        lambda tx: hold_store.page(
+            tx, person.teams, paging.limit, paging.offset, micros(now) if active else None, id_prefix
+        )
     )
-    return paging.of([service.to_response(row, now) for row in found], total)
+    return paging.of([hold_admin.to_response(row, now) for row in found], total)
 
 
 @router.get("/{exception_id}", responses=MISSING)
 async def get_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
     """Show one exception."""
-    row = await control.database.read(lambda tx: service.visible(tx, person, exception_id))
-    return service.to_response(row, control.clock())
+    row = await control.database.read(lambda tx: hold_admin.visible(tx, person, exception_id))
+    return hold_admin.to_response(row, control.clock())
 
 
 @router.delete("/{exception_id}", responses=MISSING)
 async def delete_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
     """End an exception, also for orders that have not started; running ones keep it. Needs the role operator."""
     now = control.clock()
-    row = await control.database.write(lambda tx: service.remove(tx, person, exception_id, now))
+    row = await control.database.write(lambda tx: hold_admin.remove(tx, person, exception_id, now))
     return await _with_reach(control, row, now)
 
 
 async def _with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
     """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
-    return service.to_response(row, now, await control.database.read(lambda tx: service.reach(tx, row, now)))
+    return hold_admin.to_response(row, now, await control.database.read(lambda tx: hold_admin.reach(tx, row, now)))

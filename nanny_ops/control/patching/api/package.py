@@ -7,7 +7,7 @@ from fastapi import Query, Response
 from nanny_ops.control.http.page import Listed
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control
-from nanny_ops.control.patching import package as service
+from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.protocol.fleet import PackageRow
 
@@ -39,7 +39,7 @@ async def find_packages(
     """
     wanted = PackageFilter(name=name, target=target, agent_id=agent_id, security=security, pending=pending)
     found = await control.database.read(
-        lambda tx: service.find(tx, person, wanted, below, limit, offset, control.clock())
+        lambda tx: package.find(tx, person, wanted, below, limit, offset, control.clock())
     )
     response.headers["X-Total-Count"] = str(found.total)
     return {"items": found.items, "total": found.total, "limit": limit, "offset": offset}

@@ -24,7 +24,7 @@ from nanny_ops.control.orders.api.order import (
     place_order,
     strict,
 )
-from nanny_ops.control.patching import kind as service
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import Mode, PatchOperation, PatchRequest
@@ -66,10 +66,10 @@ async def create_patch(
     idempotency_key: Key = "",
 ) -> PatchOperation:
     """Order a dry run or an apply on a host or in a guest; needs the role operator."""
-    operation, new = await place_order(control, person, "patch", body, idempotency_key)
+    order, new = await place_order(control, person, "patch", body, idempotency_key)
     response.status_code = 201 if new else 200
-    response.headers["Location"] = f"/api/patches/{operation.id}"
-    return service.to_response(operation)
+    response.headers["Location"] = f"/api/patches/{order.id}"
+    return patch_kind.to_response(order)
 
 
 async def place_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
@@ -80,12 +80,12 @@ async def place_directly(control: State, scope: Scope, receive: Receive, send: S
     if len(key) > KEY_LENGTH:
         raise ValidationFailed(f"Idempotency-Key: It may have {KEY_LENGTH} characters.", field="Idempotency-Key")
     body = validated(REQUEST, await read_body(request, PATCH))
-    operation, new = await place_order(control, person, "patch", body, key)
-    response = PATCH_OPERATION.dump_json(service.to_response(operation))
+    order, new = await place_order(control, person, "patch", body, key)
+    response = PATCH_OPERATION.dump_json(patch_kind.to_response(order))
     headers = (
         (b"content-type", b"application/json"),
         (b"content-length", str(len(response)).encode()),
-        (b"location", f"/api/patches/{operation.id}".encode()),
+        (b"location", f"/api/patches/{order.id}".encode()),
     )
     await send({"type": "http.response.start", "status": 201 if new else 200, "headers": list(headers)})
     await send({"type": "http.response.body", "body": response})
@@ -123,8 +123,8 @@ async def release_patch(operation_id: str, person: AsPerson, control: Control) -
 
     Nothing is stopped on the target: check there first. Needs the role operator.
     """
-    operation = await control.database.write(lambda tx: service.release(tx, person, operation_id, control.clock()))
-    return service.to_response(operation)
+    order = await control.database.write(lambda tx: patch_kind.release(tx, person, operation_id, control.clock()))
+    return patch_kind.to_response(order)
 
 
 DIRECT = {("POST", "/api/patches"): place_directly}

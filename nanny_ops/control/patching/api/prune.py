@@ -8,7 +8,7 @@ from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import Route, add_routes, strict
-from nanny_ops.control.patching import prune as service
+from nanny_ops.control.patching import prune
 from nanny_ops.protocol.prune import PruneRequest, Pruning
 
 if TYPE_CHECKING:
@@ -62,9 +62,9 @@ async def create_prune(
 
     The response lists the snapshots that are kept, with the reason. With ``dry`` nothing is ordered.
     """
-    defaults = service.Retention(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
+    defaults = prune.Retention(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
     result, placed = await agent_query.place(
-        control, lambda tx: service.place(tx, person, body, defaults, control.clock())
+        control, lambda tx: prune.place(tx, person, body, defaults, control.clock())
     )
     response.status_code = 201 if placed else 200
     return result

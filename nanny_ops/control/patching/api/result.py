@@ -17,10 +17,10 @@ from nanny_ops.control.http.problem import FLAT, from_validation
 from nanny_ops.control.http.request_body import check_values
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, Control, State, outputs_of
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import STREAMS, Incoming, Outputs, Stream
-from nanny_ops.control.patching import result as service
+from nanny_ops.control.patching import result
 from nanny_ops.control.support.computation import compute
 from nanny_ops.errors import BadRequest, TooLarge, Unavailable, ValidationFailed
 from nanny_ops.protocol.metrics import Accepted
@@ -69,8 +69,8 @@ ANSWERS: dict[int | str, dict[str, Any]] = {
 @router.post("/{operation_id}/results", responses=ANSWERS, openapi_extra=BODY)
 async def upload_patch_results(operation_id: str, request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store a result: ``metadata``, ``stdout`` and ``stderr``. Idempotent; the first result of an operation is kept."""
-    operation = await control.database.read(lambda tx: service.expected(tx, agent, operation_id))
-    incoming = await asyncio.to_thread(outputs_of(control).receive, operation.id)
+    order = await control.database.read(lambda tx: result.expected(tx, agent, operation_id))
+    incoming = await asyncio.to_thread(outputs_of(control).receive, order.id)
     try:
         form = Form(request.headers.get("content-type", ""), incoming)
         await receive(request, form, control.settings.result_cap_bytes)
@@ -78,7 +78,7 @@ async def upload_patch_results(operation_id: str, request: Request, agent: AsAge
         metadata = (
             await compute(agent.id, partial(read_metadata, text)) if len(text) > REPORT.size else read_metadata(text)
         )
-        taken = await keep(control, agent, operation, incoming, metadata)
+        taken = await keep(control, agent, order, incoming, metadata)
     finally:
         await asyncio.to_thread(incoming.discard)
     return Accepted(success=True, message=taken.message)
@@ -87,32 +87,30 @@ async def upload_patch_results(operation_id: str, request: Request, agent: AsAge
 async def keep(
     control: State,
     agent: HostAgent,
-    operation: Operation,
+    order: StoredOrder,
     incoming: Incoming,
     metadata: ResultMetadata,
     *,
     listed: bool = True,
-) -> service.Ingested:
+) -> result.Ingested:
     """Move a received result into place and end its operation; ``listed`` as in the service."""
-    outputs, identity = outputs_of(control), service.identity_fields(operation, metadata)
+    outputs, identity = outputs_of(control), result.identity_fields(order, metadata)
     receipt = await asyncio.to_thread(incoming.keep, identity)
-    sizes = await asyncio.to_thread(_sizes, outputs, operation.id, receipt)
+    sizes = await asyncio.to_thread(_sizes, outputs, order.id, receipt)
     taken = await control.database.write(
-        lambda tx: service.ingest(
-            tx, agent, operation.id, metadata, receipt, control.clock(), listed=listed, outputs=sizes
-        )
+        lambda tx: result.ingest(tx, agent, order.id, metadata, receipt, control.clock(), listed=listed, outputs=sizes)
     )
     if taken.new:
-        operations.count_end(control.counts, taken.operation)
-        await asyncio.to_thread(outputs.settle, operation.id)
+        lifecycle.count_end(control.counts, taken.operation)
+        await asyncio.to_thread(outputs.settle, order.id)
     if not taken.counts:
-        await asyncio.to_thread(outputs.drop, operation.id, receipt)
+        await asyncio.to_thread(outputs.drop, order.id, receipt)
     return taken
 
 
-def _sizes(outputs: Outputs, operation_id: str, receipt: str) -> dict[str, service.OutputSize]:
+def _sizes(outputs: Outputs, operation_id: str, receipt: str) -> dict[str, result.OutputSize]:
     whole, earlier = outputs.sizes(operation_id, receipt), outputs.sizes(operation_id)
-    return {stream: service.OutputSize(size, earlier[stream]) for stream, size in whole.items()}
+    return {stream: result.OutputSize(size, earlier[stream]) for stream, size in whole.items()}
 
 
 async def receive(request: Request, form: "Form", cap: int) -> None:

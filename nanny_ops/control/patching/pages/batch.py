@@ -12,14 +12,12 @@ from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.pages.guest import Wanted, all_guests
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.pages.output import read_progress
-from nanny_ops.control.patching import batches as service
-from nanny_ops.control.patching import options as patch_option
+from nanny_ops.control.patching import batches, options, unprotected
 from nanny_ops.control.patching import review as patch_review
-from nanny_ops.control.patching import unprotected
-from nanny_ops.control.patching.api import batch as api
-from nanny_ops.control.patching.store import batch_store as store
+from nanny_ops.control.patching.api import batch as batch_api
+from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.review_store import changes
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.patch import PatchTerms
@@ -33,7 +31,7 @@ RANK = {"running": 0, "failed": 1, "expired": 1}
 async def list_batches(visit: AsVisit, paging: Paging) -> Response:
     """Show batches, newest first."""
     return visit.render(
-        "patch_batch_list.html", listed=await api.list_patch_batches(visit.person, visit.control, paging)
+        "patch_batch_list.html", listed=await batch_api.list_patch_batches(visit.person, visit.control, paging)
     )
 
 
@@ -47,7 +45,7 @@ async def create_dry_run(
 ) -> Response:
     """Order a dry run of a host, of the ticked guests, or of all that match the query."""
     if agent_id:
-        agent = await visit.control.database.read(lambda tx: order.get_agent(tx, visit.person, agent_id))
+        agent = await visit.control.database.read(lambda tx: order_service.get_agent(tx, visit.person, agent_id))
         return await _place(visit, patch_review.of_host(agent))
     ticked = set((await visit.request.form()).getlist("guest"))
     found = guest_search.find(await all_guests(visit, rated=query.needs_updates), query)
@@ -60,9 +58,9 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
     """Show a batch with its packages, and the progress of the order that has been running longest."""
 
     def read(tx: Tx) -> dict[str, Any]:
-        batch = service.visible(tx, visit.person, batch_id)
-        orders = sorted(store.orders(tx, batch.id), key=lambda row: RANK.get(row.status, 2))
-        shown = service.to_response(batch, [(row.status, row.outcome, 1) for row in orders])
+        batch = batches.visible(tx, visit.person, batch_id)
+        orders = sorted(batch_store.orders(tx, batch.id), key=lambda row: RANK.get(row.status, 2))
+        shown = batches.to_response(batch, [(row.status, row.outcome, 1) for row in orders])
         running = [row for row in orders if row.status == "running"]
         protect, forecast = patch_review.propose_protection(tx, batch, orders, visit.now)
         return {
@@ -101,7 +99,7 @@ async def review_batch(
     terms = parse(PatchTerms, {"mode": "dry-run", "exclude": names, "security_only": security_only, "protect": protect})
 
     def propose(tx: Tx) -> patch_review.Proposal:
-        batch = service.visible(tx, visit.person, batch_id)
+        batch = batches.visible(tx, visit.person, batch_id)
         return (
             patch_review.to_previewed_patch(tx, batch, terms, seen)
             if step == "apply"
@@ -114,20 +112,20 @@ async def review_batch(
 @router.post("/{batch_id}/cancel")
 async def cancel_batch(visit: AsVisit, batch_id: str) -> Response:
     """Cancel the orders that have not ended."""
-    await api.cancel_patch_batch(batch_id, visit.person, visit.control)
+    await batch_api.cancel_patch_batch(batch_id, visit.person, visit.control)
     return visit.back("The open orders are cancelled.")
 
 
 async def _place(visit: Visit, proposal: patch_review.Proposal, key: str = "") -> Response:
     control, settings = visit.control, visit.control.settings
-    terms = patch_option.with_defaults(proposal.request.order, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    terms = options.with_defaults(proposal.request.order, settings.snapshot_keep, settings.snapshot_max_age_hours)
     request = replace(proposal.request, order=terms)
     plan = await agent_query.plan(
-        control, lambda tx: service.plan(tx, visit.person, request, key, visit.now, proposal.picked)
+        control, lambda tx: batches.plan(tx, visit.person, request, key, visit.now, proposal.picked)
     )
     if not plan.batch.placed:
         reasons = " ".join(f"{row['name']}: {row['reason']}" for row in plan.batch.skipped[:3])
         raise Conflict(f"Nothing was ordered. {reasons or 'The targets do not exist any more.'}")
     if not plan.repeated:
-        plan = await agent_query.place(control, lambda tx: service.place(tx, plan, control.clock()))
+        plan = await agent_query.place(control, lambda tx: batches.place(tx, plan, control.clock()))
     return visit.redirect(f"/console/batches/{plan.batch.id}")

@@ -3,7 +3,7 @@
 from fastapi import Response
 
 from nanny_ops.control.console.page import AsVisit, make_router, parse
-from nanny_ops.control.patching.api import hold as api
+from nanny_ops.control.patching.api import hold as hold_api
 from nanny_ops.protocol.package_exception import PackageException
 
 router = make_router("/console/holds")
@@ -15,8 +15,8 @@ async def add_hold(visit: AsVisit) -> Response:
     """Add an exception."""
     sent = await visit.request.form()
     values = {name: str(sent.get(name, "")).strip() for name in FIELDS}
-    request = parse(api.NewPackageException, {**values, "scope": "guest" if values["guest_id"] else "host"})
-    held = await api.create_package_exception(request, visit.person, visit.control, Response())
+    request = parse(hold_api.NewPackageException, {**values, "scope": "guest" if values["guest_id"] else "host"})
+    held = await hold_api.create_package_exception(request, visit.person, visit.control, Response())
     return visit.back(_notice(held, "held back"))
 
 
@@ -24,7 +24,7 @@ async def add_hold(visit: AsVisit) -> Response:
 async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
     """End an exception."""
     return visit.back(
-        _notice(await api.delete_package_exception(exception_id, visit.person, visit.control), "released")
+        _notice(await hold_api.delete_package_exception(exception_id, visit.person, visit.control), "released")
     )
 
 

@@ -4,15 +4,15 @@ from typing import Annotated
 
 from fastapi import Query, Response
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.console import shared_read
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.pages.guest import all_guests
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.patching import package as service
-from nanny_ops.control.patching.store import package_store as store
+from nanny_ops.control.patching import package
+from nanny_ops.control.patching.store import package_store
 
 router = make_router()
 Name = Annotated[str, Query(max_length=255)]
@@ -21,7 +21,7 @@ Name = Annotated[str, Query(max_length=255)]
 @router.get("/updates")
 async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: bool = False) -> Response:
     """Show the pending packages, security updates first."""
-    pending = await shared_read.read(visit, "updates", lambda tx: store.count_pending(tx, visit.person.teams))
+    pending = await shared_read.read(visit, "updates", lambda tx: package_store.count_pending(tx, visit.person.teams))
     found = [row for row in pending if q.strip().casefold() in row.name.casefold() and (row.security or not security)]
     listed = paging.of(found[paging.offset :][: paging.limit], len(found))
     unknown = sum(entry.updates == "unknown" for entry in await all_guests(visit))
@@ -31,16 +31,18 @@ async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: b
 
 def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
     active = [
-        agent for agent in agents.page(tx, visit.person.teams, upkeep.MAX_ROWS, 0)[0] if agent.status != "revoked"
+        agent
+        for agent in agent_store.page(tx, visit.person.teams, patch_status.MAX_ROWS, 0)[0]
+        if agent.status != "revoked"
     ]
-    return sum(found.state == "unknown" for found in upkeep.assess(tx, active, (), (), visit.now).values())
+    return sum(found.state == "unknown" for found in patch_status.assess(tx, active, (), (), visit.now).values())
 
 
 @router.get("/updates/package")
 async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
     """Show where one package is pending; its name is in the query, since it may contain a slash."""
-    wanted = store.PackageFilter(name=name, pending=True)
+    wanted = package_store.PackageFilter(name=name, pending=True)
     found = await visit.control.database.read(
-        lambda tx: service.find(tx, visit.person, wanted, None, paging.limit, paging.offset, visit.now)
+        lambda tx: package.find(tx, visit.person, wanted, None, paging.limit, paging.offset, visit.now)
     )
     return visit.render("package.html", name=name, listed=paging.of(found.items, found.total))

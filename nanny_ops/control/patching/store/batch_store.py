@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import patch_batches as rows
 from nanny_ops.control.db.transaction import has_prefix
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN
 
 
@@ -58,18 +58,18 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, id_prefix: str
     return found, tx.connection.execute(select(func.count()).select_from(rows).where(chosen)).scalar_one()
 
 
-def orders(tx: Tx, batch_id: str) -> list[Operation]:
+def orders(tx: Tx, batch_id: str) -> list[StoredOrder]:
     """Return a batch's orders, oldest first."""
     query = select(operations).where(operations.c.batch_id == batch_id)
     rows = tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))
-    return [Operation(**row._mapping) for row in rows]
+    return [StoredOrder(**row._mapping) for row in rows]
 
 
-def open_orders(tx: Tx, batch_id: str, limit: int) -> list[Operation]:
+def open_orders(tx: Tx, batch_id: str, limit: int) -> list[StoredOrder]:
     """Return and lock a batch's open orders, oldest first."""
     query = select(operations).where((operations.c.batch_id == batch_id) & operations.c.status.in_(OPEN))
     oldest = query.order_by(operations.c.created_at, operations.c.id).limit(limit)
-    return [Operation(**row._mapping) for row in tx.connection.execute(tx.held(oldest))]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(tx.held(oldest))]
 
 
 def summaries(tx: Tx, ids: Collection[str]) -> dict[str, list[tuple[str, str | None, int]]]:
@@ -97,7 +97,7 @@ def _batch(row: Row[Any] | None) -> Batch | None:
     return None if row is None else Batch(**row._mapping)
 
 
-def has_work_before(tx: Tx, order: Operation, unfetched_since: int) -> bool:
+def has_work_before(tx: Tx, order: StoredOrder, unfetched_since: int) -> bool:
     """Return whether an older order of the same batch is open; one that no agent has fetched counts only for a time."""
     earlier = (operations.c.batch_id == order.batch_id) & (operations.c.created_at < order.created_at)
     earlier &= operations.c.status.in_(OPEN) & operations.c.silent_at.is_(None)

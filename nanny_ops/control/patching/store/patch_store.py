@@ -8,16 +8,16 @@ from sqlalchemy import insert, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import package_changes, patch_reports
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.patch import PackageChange
 
 FIELDS = ("name", "version", "old_version", "action", "security", "repository", "size")
 
 
-def add_changes(tx: Tx, operation: Operation, changes: Iterable[PackageChange]) -> None:
+def add_changes(tx: Tx, order: StoredOrder, changes: Iterable[PackageChange]) -> None:
     """Write the package list of a result, in its order."""
     rows = [
-        {"operation_id": operation.id, "position": position, "team_id": operation.team_id, **asdict(change)}
+        {"operation_id": order.id, "position": position, "team_id": order.team_id, **asdict(change)}
         for position, change in enumerate(changes)
     ]
     if rows:
@@ -32,9 +32,9 @@ def changes_of(tx: Tx, operation_id: str) -> list[PackageChange]:
     return [PackageChange(**row._mapping) for row in rows]
 
 
-def add_report(tx: Tx, operation: Operation, body: dict[str, Any]) -> None:
+def add_report(tx: Tx, order: StoredOrder, body: dict[str, Any]) -> None:
     """Write what a result reports beside its packages."""
-    row = {"operation_id": operation.id, "team_id": operation.team_id, "body": body}
+    row = {"operation_id": order.id, "team_id": order.team_id, "body": body}
     tx.connection.execute(insert(patch_reports), row)
 
 

@@ -5,12 +5,12 @@ from sqlalchemy import select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.orders.store.lease_store import same_target
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN
 
 
-def open_on(tx: Tx, scope: str, target: str) -> list[Operation]:
+def open_on(tx: Tx, scope: str, target: str) -> list[StoredOrder]:
     """Return the orders about a guest's snapshots that have not ended."""
     chosen = (operations.c.kind == "prune") & operations.c.status.in_(OPEN) & same_target(scope, target)
     found = select(operations).join(agents, agents.c.id == operations.c.agent_id).where(chosen)
-    return [Operation(**row._mapping) for row in tx.connection.execute(found)]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(found)]

@@ -5,19 +5,19 @@ from sqlalchemy import bindparam, func, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.orders.store.lease_store import same_target
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN, Status
 
 #: Maximum reboots per call; bounds the writer's time.
 MAX_ROWS = 200
 
 
-def open_on(tx: Tx, scope: str, target: str) -> Operation | None:
+def open_on(tx: Tx, scope: str, target: str) -> StoredOrder | None:
     """Return the reboot of a target that has not ended, if any."""
     chosen = (operations.c.kind == "reboot") & operations.c.status.in_(OPEN) & same_target(scope, target)
     query = select(operations).join(agents, agents.c.id == operations.c.agent_id).where(chosen).limit(1)
     row = tx.connection.execute(query).first()
-    return None if row is None else Operation(**row._mapping)
+    return None if row is None else StoredOrder(**row._mapping)
 
 
 #: Acknowledged reboots without a proof; an agent that made a claim reports the end by itself, with a better proof.
@@ -35,7 +35,7 @@ _OF_SCOPE = _UNCONFIRMED.join(agents, agents.c.id == operations.c.agent_id).wher
 )
 
 
-def list_unconfirmed(tx: Tx, since: int, scope: str = "") -> list[Operation]:
+def list_unconfirmed(tx: Tx, since: int, scope: str = "") -> list[StoredOrder]:
     """Return acknowledged reboots without a proof whose deadline is later than an instant.
 
     ``scope`` narrows them down to those of a cluster, or of an agent outside one.
@@ -44,4 +44,4 @@ def list_unconfirmed(tx: Tx, since: int, scope: str = "") -> list[Operation]:
         rows = tx.connection.execute(_OF_SCOPE, {"since": since, "scope": scope})
     else:
         rows = tx.connection.execute(tx.held(_UNCONFIRMED, pass_over=True), {"since": since})
-    return [Operation(**row._mapping) for row in rows]
+    return [StoredOrder(**row._mapping) for row in rows]

@@ -7,23 +7,23 @@ from sqlalchemy import select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 
 #: The cause in the result of such a patch; NULL for any other order.
 CAUSE = operations.c.result["unprotected"].as_string()
 
 
-def of_parents(tx: Tx, parent_ids: Collection[str]) -> dict[str, list[Operation]]:
+def of_parents(tx: Tx, parent_ids: Collection[str]) -> dict[str, list[StoredOrder]]:
     """Return those of each batch or rollout, oldest first."""
     query = select(operations).where(operations.c.batch_id.in_(parent_ids), CAUSE.is_not(None))
-    found = defaultdict[str, list[Operation]](list)
+    found = defaultdict[str, list[StoredOrder]](list)
     for row in tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id)):
-        found[row.batch_id].append(Operation(**row._mapping))
+        found[row.batch_id].append(StoredOrder(**row._mapping))
     return found
 
 
-def recent(tx: Tx, teams: Collection[str], since: int, limit: int) -> list[Operation]:
+def recent(tx: Tx, teams: Collection[str], since: int, limit: int) -> list[StoredOrder]:
     """Return the completed ones that ended since an instant, newest first."""
     chosen = operations.c.team_id.in_(teams), operations.c.status == "completed", operations.c.finished_at >= since
     query = select(operations).where(*chosen, CAUSE.is_not(None)).order_by(operations.c.finished_at.desc())
-    return [Operation(**row._mapping) for row in tx.connection.execute(query.limit(limit))]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(query.limit(limit))]

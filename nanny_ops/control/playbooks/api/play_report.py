@@ -9,8 +9,8 @@ from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import KEY_LENGTH
-from nanny_ops.control.playbooks import play_report as service
-from nanny_ops.control.playbooks.store import play_report_store as store
+from nanny_ops.control.playbooks import play_report
+from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.protocol.play_report import PlayOutcome, PlayReport, PlayReportDetail, PlayReportRequest
 
 router = Router(prefix="/api/play-reports", tags=["playbooks"])
@@ -53,11 +53,11 @@ async def create_play_report(
 ) -> PlayReport:
     """Report a play that has ended. Needs the role operator; a token needs the scope patch."""
     report, new = await control.database.write(
-        lambda tx: service.ingest(tx, person, body, idempotency_key, control.clock())
+        lambda tx: play_report.ingest(tx, person, body, idempotency_key, control.clock())
     )
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/play-reports/{report.id}"
-    return service.to_response(report)
+    return play_report.to_response(report)
 
 
 @router.get("")
@@ -74,12 +74,12 @@ async def list_play_reports(
     filters = {"playbook": playbook, "outcome": outcome and outcome.value, "checking": check}
     given = {name: value for name, value in filters.items() if value is not None}
     found, total = await control.database.read(
-        lambda tx: store.page(tx, person.teams, paging.limit, paging.offset, id_prefix, **given)
+        lambda tx: play_report_store.page(tx, person.teams, paging.limit, paging.offset, id_prefix, **given)
     )
-    return paging.of([service.to_response(report) for report in found], total)
+    return paging.of([play_report.to_response(report) for report in found], total)
 
 
 @router.get("/{report_id}", responses=MISSING)
 async def get_play_report(report_id: str, person: AsPerson, control: Control) -> PlayReportDetail:
     """Show one report with the recap of each host and the tasks that changed or failed."""
-    return await control.database.read(lambda tx: service.detail(tx, person, report_id, control.clock()))
+    return await control.database.read(lambda tx: play_report.detail(tx, person, report_id, control.clock()))

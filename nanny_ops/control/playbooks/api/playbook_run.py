@@ -9,11 +9,10 @@ from fastapi import Body, Query, Response
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders import output
+from nanny_ops.control.orders import order_service, output
 from nanny_ops.control.orders.api.order import Key, cancel_order_as, list_orders
 from nanny_ops.control.orders.api.output import HEADERS, PIECE
-from nanny_ops.control.playbooks import runs as service
+from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.api.playbook import ABSENT
 from nanny_ops.control.playbooks.catalogue import Entry, require_ansible
 from nanny_ops.control.playbooks.kind import KIND
@@ -79,11 +78,11 @@ async def create_playbook_run(
     A run that makes changes needs a successful check run with the same playbook, variables and limit before it, or
     ``no_check_first`` with a reason, which is audited.
     """
-    await control.database.read(lambda tx: service.check_limit(tx, person, body))
+    await control.database.read(lambda tx: playbook_run.check_limit(tx, person, body))
     entry, digest = await asyncio.to_thread(_find_playbook, control, body)
     home, settings, now = control.folders.home, control.settings, control.clock()
     run, new = await control.database.write(
-        lambda tx: service.place(tx, person, body, entry, digest, home, settings, now, idempotency_key)
+        lambda tx: playbook_run.place(tx, person, body, entry, digest, home, settings, now, idempotency_key)
     )
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/playbook-runs/{run.id}"
@@ -95,7 +94,7 @@ async def preview_playbook_run(
     body: Annotated[PlaybookRunOrder, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> PlaybookScope:
     """Show which hosts a run would target, without creating it; needs the role admin."""
-    return await control.database.read(lambda tx: service.scope(tx, person, body))
+    return await control.database.read(lambda tx: playbook_run.scope(tx, person, body))
 
 
 @router.get("")
@@ -116,7 +115,7 @@ async def list_playbook_runs(
 @router.get("/{run_id}", responses=MISSING)
 async def get_playbook_run(run_id: str, person: AsPerson, control: Control) -> PlaybookRun:
     """Show one run with the recap of each host."""
-    return KIND.to_response(await control.database.read(lambda tx: order.get(tx, person, run_id, "playbook")))
+    return KIND.to_response(await control.database.read(lambda tx: order_service.get(tx, person, run_id, "playbook")))
 
 
 @router.post("/{run_id}/cancel", responses={**MISSING, 409: {"description": "It has ended"}})
@@ -138,7 +137,7 @@ async def list_playbook_run_events(
     The messages of hosts need the role operator.
     """
     found, total = await control.database.read(
-        lambda tx: service.list_events(tx, person, run_id, paging.limit, paging.offset, after, control.clock())
+        lambda tx: playbook_run.list_events(tx, person, run_id, paging.limit, paging.offset, after, control.clock())
     )
     return paging.of(found, total)
 

@@ -10,7 +10,7 @@ from sqlalchemy import bindparam, func, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import GOOD, OPEN, Status
 
 #: The first condition selects the index of agents.
@@ -23,21 +23,21 @@ OPEN_OF = (
 )
 
 
-def lock(tx: Tx, run_id: str) -> Operation | None:
+def lock(tx: Tx, run_id: str) -> StoredOrder | None:
     """Return a run of any team, locked until the commit."""
     row = tx.connection.execute(tx.held(select(operations).where(RUNS & (operations.c.id == run_id)))).first()
-    return None if row is None else Operation(**row._mapping)
+    return None if row is None else StoredOrder(**row._mapping)
 
 
-def open_of(tx: Tx, home: str) -> list[Operation]:
+def open_of(tx: Tx, home: str) -> list[StoredOrder]:
     """Return the open runs of a home, of any team, oldest first."""
-    return [Operation(**row._mapping) for row in tx.connection.execute(OPEN_OF, {"home": home})]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(OPEN_OF, {"home": home})]
 
 
-def unattended(tx: Tx, since: int) -> list[Operation]:
+def unattended(tx: Tx, since: int) -> list[StoredOrder]:
     """Return the running runs of any home that were not updated since an instant."""
     stale = RUNS & (operations.c.status == Status.RUNNING) & (operations.c.updated_at < since)
-    return [Operation(**row._mapping) for row in tx.connection.execute(select(operations).where(stale))]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(select(operations).where(stale))]
 
 
 def open_ids(tx: Tx) -> list[str]:
@@ -51,12 +51,12 @@ def count_pending(tx: Tx, home: str) -> int:
     return tx.connection.execute(select(func.count()).select_from(operations).where(pending)).scalar_one()
 
 
-def successful(tx: Tx, team_id: str, playbook: str, since: int) -> list[Operation]:
+def successful(tx: Tx, team_id: str, playbook: str, since: int) -> list[StoredOrder]:
     """Return a team's runs of a playbook that succeeded since an instant, newest first."""
     chosen = RUNS & (operations.c.team_id == team_id) & (operations.c.script_id == playbook)
     chosen &= operations.c.outcome.in_(GOOD) & (operations.c.finished_at >= since)
     newest = select(operations).where(chosen).order_by(operations.c.finished_at.desc())
-    return [Operation(**row._mapping) for row in tx.connection.execute(newest)]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(newest)]
 
 
 def old(tx: Tx, home: str, before: int, limit: int) -> list[str]:

@@ -7,7 +7,7 @@ from fastapi import Body
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAgent, Control
-from nanny_ops.control.schedules import offline_schedule as service
+from nanny_ops.control.schedules import offline_schedule
 from nanny_ops.protocol.offline_schedule import PATH, OfflineScheduleRequest, OfflineStart, SignedSchedule
 from nanny_ops.protocol.operation import AckAnswer
 
@@ -21,9 +21,9 @@ async def issue_agent_schedule(
     body: Annotated[OfflineScheduleRequest, Body(openapi_examples=FIRST)], agent: AsAgent, control: Control
 ) -> SignedSchedule:
     """Sign the orders that the agent may start while it cannot reach the control plane."""
-    if body.version == await control.database.read(lambda tx: service.version(tx, agent, control.clock())):
+    if body.version == await control.database.read(lambda tx: offline_schedule.version(tx, agent, control.clock())):
         return SignedSchedule(version=body.version)
-    return await control.database.write(lambda tx: service.issue(tx, agent, control.signer, control.clock()))
+    return await control.database.write(lambda tx: offline_schedule.issue(tx, agent, control.signer, control.clock()))
 
 
 @router.post("/{order_id}/start", responses={**FLAT, 404: {"description": "No such order was signed for the agent"}})
@@ -31,4 +31,4 @@ async def report_offline_start(
     order_id: str, body: Annotated[OfflineStart, Body(openapi_examples=START)], agent: AsAgent, control: Control
 ) -> AckAnswer:
     """Record an order that the agent started from its schedule, so that it can send the result; idempotent."""
-    return await control.database.write(lambda tx: service.adopt(tx, agent, order_id, body, control.clock()))
+    return await control.database.write(lambda tx: offline_schedule.adopt(tx, agent, order_id, body, control.clock()))

@@ -15,11 +15,10 @@ from nanny_ops.control.http import agent_query, state
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.patching import options as patch_option
-from nanny_ops.control.schedules import calendar as schedule_calendar
-from nanny_ops.control.schedules import schedule_service as service
+from nanny_ops.control.patching import options
+from nanny_ops.control.schedules import calendar, schedule_service
 from nanny_ops.control.schedules import view as schedule_view
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows.api import Key, Named
 from nanny_ops.errors import PasswordRequired, Unauthorized
 from nanny_ops.protocol.schedule import (
@@ -100,7 +99,7 @@ async def create_schedule(
     if dry:
         response.status_code = 200
         return replace(shown, id="")
-    created = await _write(control, lambda tx, now: service.create(tx, person, request, now, checked))
+    created = await _write(control, lambda tx, now: schedule_service.create(tx, person, request, now, checked))
     response.headers["Location"] = f"/api/schedules/{created.id}"
     return replace(created, warnings=shown.warnings)
 
@@ -124,7 +123,7 @@ async def get_schedule_calendar(
 ) -> ScheduleCalendar:
     """Show the past runs and upcoming occurrences of a month."""
     return await control.database.read(
-        lambda tx: schedule_calendar.month(tx, person, month, time_zone, schedule, control.clock())
+        lambda tx: calendar.month(tx, person, month, time_zone, schedule, control.clock())
     )
 
 
@@ -133,14 +132,16 @@ async def get_schedule_feed(
     person: Annotated[Person, Depends(subscriber)], control: Control, schedule: Only = ""
 ) -> Response:
     """Show the last month and the next six as iCalendar; the token may also be the password of HTTP Basic."""
-    content = await control.database.read(lambda tx: schedule_calendar.feed(tx, person, schedule, control.clock()))
+    content = await control.database.read(lambda tx: calendar.feed(tx, person, schedule, control.clock()))
     return Response(content, media_type="text/calendar")
 
 
 @router.get("/{schedule_id}", responses=MISSING)
 async def get_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
     """Show a schedule with its next occurrence, its last run, and what will not work in the next ones."""
-    return await control.database.read(lambda tx: _forecast(tx, service.visible(tx, person, schedule_id), control))
+    return await control.database.read(
+        lambda tx: _forecast(tx, schedule_service.visible(tx, person, schedule_id), control)
+    )
 
 
 @router.put("/{schedule_id}", responses=REFUSED)
@@ -151,14 +152,16 @@ async def replace_schedule(
     request, shown, checked = await _check(control, person, schedule_id, body)
     if dry:
         return shown
-    changed = await _write(control, lambda tx, now: service.change(tx, person, shown.id, request, now, checked))
+    changed = await _write(
+        control, lambda tx, now: schedule_service.change(tx, person, shown.id, request, now, checked)
+    )
     return replace(changed, warnings=shown.warnings)
 
 
 @router.delete("/{schedule_id}", status_code=204, responses=REFUSED)
 async def delete_schedule(schedule_id: Key, person: AsPerson, control: Control) -> None:
     """Delete a schedule and abort its unfinished work; needs the role operator."""
-    await control.database.write(lambda tx: service.remove(tx, person, schedule_id, control.clock()))
+    await control.database.write(lambda tx: schedule_service.remove(tx, person, schedule_id, control.clock()))
 
 
 @router.get("/{schedule_id}/runs", responses=MISSING)
@@ -167,7 +170,9 @@ async def list_schedule_runs(
 ) -> Listed[ScheduleRun]:
     """List the result of each occurrence, newest first."""
     found, total = await control.database.read(
-        lambda tx: schedule_view.page_of_runs(tx, service.visible(tx, person, schedule_id), paging.limit, paging.offset)
+        lambda tx: schedule_view.page_of_runs(
+            tx, schedule_service.visible(tx, person, schedule_id), paging.limit, paging.offset
+        )
     )
     return paging.of(found, total)
 
@@ -181,19 +186,19 @@ async def pause_schedule(
 ) -> Schedule:
     """Pause a schedule until a given time or until it is resumed; needs the role operator."""
     until = body.until if body else ""
-    return await _write(control, lambda tx, now: service.pause(tx, person, schedule_id, until, now))
+    return await _write(control, lambda tx, now: schedule_service.pause(tx, person, schedule_id, until, now))
 
 
 @router.post("/{schedule_id}/resume", responses=REFUSED)
 async def resume_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
     """End a pause and undo a skip; needs the role operator."""
-    return await _write(control, lambda tx, now: service.resume(tx, person, schedule_id, now))
+    return await _write(control, lambda tx, now: schedule_service.resume(tx, person, schedule_id, now))
 
 
 @router.post("/{schedule_id}/skip", responses=REFUSED)
 async def skip_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
     """Skip the next occurrence; repeating the request skips no further one. Needs the role operator."""
-    return await _write(control, lambda tx, now: service.skip(tx, person, schedule_id, now))
+    return await _write(control, lambda tx, now: schedule_service.skip(tx, person, schedule_id, now))
 
 
 @router.post("/{schedule_id}/run", responses=REFUSED)
@@ -205,7 +210,7 @@ async def run_schedule(
 ) -> Schedule:
     """Open a window now; ``last_run`` names the work that it started. Needs the role operator."""
     request = body or ScheduleRunRequest()
-    return await _write(control, lambda tx, now: service.run_now(tx, person, schedule_id, request, now))
+    return await _write(control, lambda tx, now: schedule_service.run_now(tx, person, schedule_id, request, now))
 
 
 async def _check(
@@ -213,21 +218,21 @@ async def _check(
 ) -> tuple[ScheduleRequest, Schedule, int]:
     """Check a definition outside the writer; return it with defaults, as it would be shown, and the team's revision."""
     settings = control.settings
-    policy = patch_option.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    policy = options.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
     request = replace(body, policy=policy)
 
     def check(tx: Tx) -> tuple[ScheduleRequest, Schedule, int]:
-        schedule, revision = service.draft(tx, person, key, request, control.clock())
+        schedule, revision = schedule_service.draft(tx, person, key, request, control.clock())
         return request, _forecast(tx, schedule, control), revision
 
     return await agent_query.plan(control, check)
 
 
-def _forecast(tx: Tx, schedule: store.Schedule, control: State) -> Schedule:
+def _forecast(tx: Tx, schedule: schedule_store.Schedule, control: State) -> Schedule:
     return schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, control.clock()), control.clock())
 
 
-async def _write(control: State, step: Callable[[Tx, datetime], store.Schedule]) -> Schedule:
+async def _write(control: State, step: Callable[[Tx, datetime], schedule_store.Schedule]) -> Schedule:
     return await control.database.write(
         lambda tx: schedule_view.to_response(tx, step(tx, control.clock()), control.clock())
     )

@@ -7,19 +7,19 @@ from typing import Annotated, Literal
 from annotated_types import Ge, Le
 from fastapi import Response
 
-from nanny_ops.control.console import terms
+from nanny_ops.control.console import terms as console_terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import read_record, split
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection, selection_warning
 from nanny_ops.control.http import agent_query
-from nanny_ops.control.patching import options as patch_option
+from nanny_ops.control.patching import options
 from nanny_ops.control.schedules import forecast as schedule_forecast
-from nanny_ops.control.schedules import schedule_service as schedules
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.run import SCHEDULES
 from nanny_ops.control.windows import api as window_api
-from nanny_ops.control.windows import window_service as windows
+from nanny_ops.control.windows import window_service
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import parse_stamp
 from nanny_ops.protocol.patch import Mode
@@ -70,7 +70,10 @@ async def add_schedule(visit: AsVisit) -> Response:
     person, control, sent = visit.person, visit.control, await visit.request.form()
     fields = await read_record(visit, Fields, *Fields.__annotations__)
     fields = replace(fields, team_id=person.team_for("operator", "patch", fields.team_id))
-    window, request = _window(fields, [day for day in terms.DAYS if day in sent.getlist("days")]), _terms(visit, fields)
+    window, request = (
+        _window(fields, [day for day in console_terms.DAYS if day in sent.getlist("days")]),
+        _terms(visit, fields),
+    )
     runs = await window_api.preview_new_window(window, person, control, RUNS)
     if sent.get("step") != "add":
         chosen = await control.database.read(
@@ -89,8 +92,8 @@ async def add_schedule(visit: AsVisit) -> Response:
 
     def write(tx: Tx) -> str:
         SCHEDULES.check_name(tx, fields.team_id, fields.name, "", None)
-        windows.create(tx, person, window, control.clock())
-        return schedules.create(tx, person, request, control.clock()).id
+        window_service.create(tx, person, window, control.clock())
+        return schedule_service.create(tx, person, request, control.clock()).id
 
     return visit.redirect(f"/console/schedules/{await control.database.write(write)}", "Schedule added.")
 
@@ -116,5 +119,5 @@ def _terms(visit: Visit, fields: Fields) -> ScheduleRequest:
         "team_id": fields.team_id,
     }
     request, settings = parse(ScheduleRequest, values), visit.control.settings
-    policy = patch_option.with_defaults(request.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    policy = options.with_defaults(request.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
     return replace(request, policy=policy)

@@ -8,10 +8,10 @@ from typing import Annotated, Any
 
 from fastapi import Form, Query, Response
 
-from nanny_ops.control.console import view
+from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.schedules.api import schedule as api
+from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.schedules.pages.form import OWN_WINDOW
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.errors import Conflict
@@ -36,16 +36,16 @@ TONES = {
 @router.get("/schedules")
 async def list_schedules(visit: AsVisit, paging: Paging, month: Month = "") -> Response:
     """Show a month of all schedules, and their list."""
-    listed = await api.list_schedules(visit.person, visit.control, paging)
+    listed = await schedule_api.list_schedules(visit.person, visit.control, paging)
     return visit.render("schedule_list.html", listed=listed, **await _calendar(visit, month))
 
 
 @router.get("/schedules/{schedule_id}")
 async def show_schedule(visit: AsVisit, schedule_id: str, paging: Paging, month: Month = "") -> Response:
     """Show a schedule with its window, its month and its runs."""
-    schedule = await api.get_schedule(schedule_id, visit.person, visit.control)
+    schedule = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
     window = await window_api.get_window(schedule.window_id, visit.person, visit.control)
-    runs = await api.list_schedule_runs(schedule.id, visit.person, visit.control, paging)
+    runs = await schedule_api.list_schedule_runs(schedule.id, visit.person, visit.control, paging)
     calendar = await _calendar(visit, month, schedule.id)
     return visit.render("schedule.html", schedule=schedule, window=window, runs=runs, **calendar)
 
@@ -53,37 +53,39 @@ async def show_schedule(visit: AsVisit, schedule_id: str, paging: Paging, month:
 @router.post("/schedules/{schedule_id}/pause")
 async def pause_schedule(visit: AsVisit, schedule_id: str, until: Annotated[str, Form(max_length=64)] = "") -> Response:
     """Pause a schedule."""
-    await api.pause_schedule(schedule_id, visit.person, visit.control, api.Pause(until=until))
+    await schedule_api.pause_schedule(schedule_id, visit.person, visit.control, schedule_api.Pause(until=until))
     return visit.back("Schedule paused.")
 
 
 @router.post("/schedules/{schedule_id}/resume")
 async def resume_schedule(visit: AsVisit, schedule_id: str) -> Response:
     """End a pause or a skip."""
-    await api.resume_schedule(schedule_id, visit.person, visit.control)
+    await schedule_api.resume_schedule(schedule_id, visit.person, visit.control)
     return visit.back("Schedule resumed.")
 
 
 @router.post("/schedules/{schedule_id}/skip")
 async def skip_schedule(visit: AsVisit, schedule_id: str) -> Response:
     """Skip the next occurrence."""
-    await api.skip_schedule(schedule_id, visit.person, visit.control)
+    await schedule_api.skip_schedule(schedule_id, visit.person, visit.control)
     return visit.back("The next run will be skipped.")
 
 
 @router.post("/schedules/{schedule_id}/run")
 async def run_schedule(visit: AsVisit, schedule_id: str, force: Annotated[bool, Form()] = False) -> Response:
     """Run a schedule now."""
-    schedule = await api.run_schedule(schedule_id, visit.person, visit.control, ScheduleRunRequest(force=force))
+    schedule = await schedule_api.run_schedule(
+        schedule_id, visit.person, visit.control, ScheduleRunRequest(force=force)
+    )
     return visit.redirect(f"/console/schedules/{schedule.id}", "Run started.")
 
 
 @router.post("/schedules/{schedule_id}/delete")
 async def delete_schedule(visit: AsVisit, schedule_id: str) -> Response:
     """Delete a schedule, and the window that was added with it unless another schedule uses it."""
-    schedule = await api.get_schedule(schedule_id, visit.person, visit.control)
+    schedule = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
     window = await window_api.get_window(schedule.window_id, visit.person, visit.control)
-    await api.delete_schedule(schedule.id, visit.person, visit.control)
+    await schedule_api.delete_schedule(schedule.id, visit.person, visit.control)
     if window.description == OWN_WINDOW:
         with suppress(Conflict):
             await window_api.delete_window(window.id, visit.person, visit.control)
@@ -91,8 +93,8 @@ async def delete_schedule(visit: AsVisit, schedule_id: str) -> Response:
 
 
 async def _calendar(visit: Visit, month: str, schedule_id: str = "") -> dict[str, Any]:
-    zone = view.zone_of(visit.request)
-    calendar = await api.get_schedule_calendar(visit.person, visit.control, month, str(zone), schedule_id)
+    zone = console_view.zone_of(visit.request)
+    calendar = await schedule_api.get_schedule_calendar(visit.person, visit.control, month, str(zone), schedule_id)
     first, entries = date.fromisoformat(f"{calendar.month}-01"), defaultdict[date, list[CalendarEntry]](list)
     for entry in calendar.entries:
         entries[date.fromisoformat(entry.local_start[:10])].append(entry)

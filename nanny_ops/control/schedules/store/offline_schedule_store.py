@@ -9,7 +9,7 @@ from sqlalchemy import ColumnElement, delete, func, insert, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.schedule import offline_orders as rows
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import OPEN
 
@@ -39,10 +39,10 @@ def filter_by(tx: Tx, **values: Any) -> list[OfflineOrder]:
     return [OfflineOrder(**row._mapping) for row in tx.connection.execute(query)]
 
 
-def open_orders(tx: Tx, run: Run) -> list[Operation]:
+def open_orders(tx: Tx, run: Run) -> list[StoredOrder]:
     """Return and lock the orders of a run that were placed or reported and have not ended."""
     query = select(operations).where(_of_run(run), operations.c.status.in_(OPEN)).order_by(operations.c.id)
-    return [Operation(**row._mapping) for row in tx.connection.execute(tx.held(query))]
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(tx.held(query))]
 
 
 def count_orders(tx: Tx, run: Run) -> dict[str, int]:

@@ -17,10 +17,10 @@ from nanny_ops.control.accounts.principal import Principal
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAnyone, AsPerson, Control, State
-from nanny_ops.control.scripts import release as service
+from nanny_ops.control.scripts import release as script_release
 from nanny_ops.control.scripts.api.signature import REFUSED, SIGNED, NewSignature
 from nanny_ops.control.scripts.release_archive import version_of
-from nanny_ops.control.scripts.store import release_store as store
+from nanny_ops.control.scripts.store import release_store
 from nanny_ops.control.support.computation import compute
 from nanny_ops.errors import BadRequest, TooLarge, Unavailable
 from nanny_ops.protocol.release import ARCHIVE_CAP, Release
@@ -62,23 +62,27 @@ async def create_release(request: Request, person: AsPerson, control: Control, r
         version = await compute(person.id, partial(version_of, file))
         now, signer = control.clock(), control.signer
         release, new = await control.database.write(
-            lambda tx: service.add(tx, person, signer, version, sha256, size, _pieces(file), now)
+            lambda tx: script_release.add(tx, person, signer, version, sha256, size, _pieces(file), now)
         )
     response.status_code = 201 if new else 200
-    return service.to_response(release)
+    return script_release.to_response(release)
 
 
 @router.get("")
 async def list_releases(person: AsPerson, control: Control, paging: Paging) -> Listed[Release]:
     """List releases, newest first."""
-    found, total = await control.database.read(lambda tx: store.page(tx, person.teams, paging.limit, paging.offset))
-    return paging.of([service.to_response(release) for release in found], total)
+    found, total = await control.database.read(
+        lambda tx: release_store.page(tx, person.teams, paging.limit, paging.offset)
+    )
+    return paging.of([script_release.to_response(release) for release in found], total)
 
 
 @router.get("/{release_id}", responses=MISSING)
 async def get_release(release_id: str, person: AsPerson, control: Control) -> Release:
     """Show one release."""
-    return service.to_response(await control.database.read(lambda tx: service.named(tx, release_id, person.teams)))
+    return script_release.to_response(
+        await control.database.read(lambda tx: script_release.named(tx, release_id, person.teams))
+    )
 
 
 @router.get("/{release_id}/archive", response_class=Response, responses=BYTES)
@@ -89,7 +93,7 @@ async def download_release(
     range: Annotated[str | None, Header(max_length=128)] = None,  # noqa: A002
 ) -> Response:
     """Download the archive; with a Range header an interrupted download continues."""
-    release = await control.database.read(lambda tx: service.named(tx, release_id, caller.teams))
+    release = await control.database.read(lambda tx: script_release.named(tx, release_id, caller.teams))
     headers = {"ETag": f'"{release.sha256}"', "Accept-Ranges": "bytes", "X-Content-Type-Options": "nosniff"}
     wanted = RANGE.fullmatch(range) if range else None
     begin = int(wanted.group(1)) if wanted else 0
@@ -106,7 +110,7 @@ async def download_release(
 async def get_release_signatures(release_id: str, caller: AsAnyone, control: Control) -> ScriptSignatures:
     """List the signatures of the release: the control plane's own one, then all."""
     own = control.signer.key_id
-    return await control.database.read(lambda tx: service.signed_by(tx, release_id, caller.teams, own))
+    return await control.database.read(lambda tx: script_release.signed_by(tx, release_id, caller.teams, own))
 
 
 @router.post(
@@ -122,7 +126,7 @@ async def sign_release(
     response: Response,
 ) -> ScriptSignatures:
     """Add a signature that was made elsewhere by a registered key. Needs the role operator."""
-    new = await control.database.write(lambda tx: service.accept(tx, person, release_id, body, control.clock()))
+    new = await control.database.write(lambda tx: script_release.accept(tx, person, release_id, body, control.clock()))
     response.status_code = 201 if new else 200
     return await get_release_signatures(release_id, person, control)
 
@@ -159,17 +163,17 @@ async def _receive(request: Request, file: BinaryIO) -> tuple[str, int]:
 
 def _pieces(file: BinaryIO) -> Iterator[bytes]:
     file.seek(0)
-    while piece := file.read(store.PIECE):
+    while piece := file.read(release_store.PIECE):
         yield piece
 
 
-async def _from(control: State, caller: Principal, release: store.Release, begin: int) -> AsyncIterator[bytes]:
-    position, skip = divmod(begin, store.PIECE)
-    for number in range(position, -(-release.size // store.PIECE)):
+async def _from(control: State, caller: Principal, release: release_store.Release, begin: int) -> AsyncIterator[bytes]:
+    position, skip = divmod(begin, release_store.PIECE)
+    for number in range(position, -(-release.size // release_store.PIECE)):
         piece = await control.database.read(_reader(release.id, number, caller))
         yield piece[skip:]
         skip = 0
 
 
 def _reader(release_id: str, number: int, caller: Principal) -> Any:
-    return lambda tx: store.piece(tx, release_id, number, caller.teams)
+    return lambda tx: release_store.piece(tx, release_id, number, caller.teams)

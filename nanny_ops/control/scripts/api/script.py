@@ -10,9 +10,8 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAnyone, AsPerson, Control
-from nanny_ops.control.scripts import scripts as service
-from nanny_ops.control.scripts import signature
-from nanny_ops.control.scripts.store import script_store as store
+from nanny_ops.control.scripts import scripts, signature
+from nanny_ops.control.scripts.store import script_store
 from nanny_ops.protocol.patch import ScriptDigest, ScriptUpload, ScriptVersion
 
 router = Router(prefix="/api", tags=["scripts"])
@@ -44,7 +43,7 @@ class AddedScript(ScriptVersion):
 @router.get("/patches/{script_id}/script", response_class=Response, responses={**FLAT, **BYTES})
 async def download_script(script_id: str, caller: AsAnyone, control: Control) -> Response:
     """Download a script, byte for byte as it is stored."""
-    script = await control.database.write(lambda tx: service.get_for_download(tx, script_id, caller, control.clock()))
+    script = await control.database.write(lambda tx: scripts.get_for_download(tx, script_id, caller, control.clock()))
     headers = {"X-Content-Type-Options": "nosniff", "ETag": f'"{script.sha256}"'}
     return Response(script.content, media_type="text/x-shellscript", headers=headers)
 
@@ -52,7 +51,7 @@ async def download_script(script_id: str, caller: AsAnyone, control: Control) ->
 @router.get("/patches/{script_id}/sha256", responses={**FLAT, **MISSING})
 async def get_script_digest(script_id: str, caller: AsAnyone, control: Control) -> ScriptDigest:
     """Show the SHA-256 of the script in lower-case hex."""
-    script = await control.database.read(lambda tx: service.named(tx, script_id, caller.teams))
+    script = await control.database.read(lambda tx: scripts.named(tx, script_id, caller.teams))
     return ScriptDigest(sha256=script.sha256)
 
 
@@ -70,15 +69,15 @@ async def create_script(
 ) -> AddedScript:
     """Add a script; its id always names this version. Needs the role operator."""
 
-    def step(tx: Tx) -> tuple[store.Script, bool]:
-        script, new = service.add(tx, person, body, control.clock())
+    def step(tx: Tx) -> tuple[script_store.Script, bool]:
+        script, new = scripts.add(tx, person, body, control.clock())
         if new:
             signature.sign(tx, control.signer, script, control.clock())
         return script, new
 
     script, new = await control.database.write(step)
     response.status_code = 201 if new else 200
-    return AddedScript(**asdict(service.to_response(script)), converted=service.runnable(body.content) != body.content)
+    return AddedScript(**asdict(scripts.to_response(script)), converted=scripts.runnable(body.content) != body.content)
 
 
 @router.get("/scripts")
@@ -90,12 +89,12 @@ async def list_scripts(
 ) -> Listed[ScriptVersion]:
     """List versions, newest first."""
     found, total = await control.database.read(
-        lambda tx: store.page(tx, person.teams, paging.limit, paging.offset, name)
+        lambda tx: script_store.page(tx, person.teams, paging.limit, paging.offset, name)
     )
-    return paging.of([service.to_response(script) for script in found], total)
+    return paging.of([scripts.to_response(script) for script in found], total)
 
 
 @router.get("/scripts/{script_id}", responses=MISSING)
 async def get_script(script_id: str, person: AsPerson, control: Control) -> ScriptVersion:
     """Show one version."""
-    return service.to_response(await control.database.read(lambda tx: service.named(tx, script_id, person.teams)))
+    return scripts.to_response(await control.database.read(lambda tx: scripts.named(tx, script_id, person.teams)))

@@ -7,7 +7,7 @@ from fastapi import Body, Response
 
 from nanny_ops.control.http.router_loader import Router
 from nanny_ops.control.http.state import AsAnyone, AsPerson, Control
-from nanny_ops.control.scripts import signature as service
+from nanny_ops.control.scripts import signature
 from nanny_ops.protocol.signature import (
     Endorsement,
     ScriptSignature,
@@ -47,7 +47,7 @@ class NewSigningKey(SigningKeyUpload):
 async def get_script_signatures(script_id: str, caller: AsAnyone, control: Control) -> ScriptSignatures:
     """List the signatures of the script: the control plane's own one, then all."""
     own = control.signer.key_id
-    return await control.database.read(lambda tx: service.of_script(tx, script_id, caller.teams, own))
+    return await control.database.read(lambda tx: signature.of_script(tx, script_id, caller.teams, own))
 
 
 @router.post(
@@ -63,7 +63,7 @@ async def sign_script(
     response: Response,
 ) -> ScriptSignatures:
     """Add a signature that was made elsewhere by a registered key. Needs the role operator."""
-    new = await control.database.write(lambda tx: service.accept(tx, person, script_id, body, control.clock()))
+    new = await control.database.write(lambda tx: signature.accept(tx, person, script_id, body, control.clock()))
     response.status_code = 201 if new else 200
     return await get_script_signatures(script_id, person, control)
 
@@ -71,7 +71,7 @@ async def sign_script(
 @router.get("/signing-keys")
 async def list_signing_keys(person: AsPerson, control: Control) -> list[SigningKeyEntry]:
     """List the signing keys, oldest first, including retired ones."""
-    return await control.database.read(lambda tx: service.listed(tx, person))
+    return await control.database.read(lambda tx: signature.listed(tx, person))
 
 
 @router.post(
@@ -83,9 +83,9 @@ async def create_signing_key(
     body: Annotated[NewSigningKey, Body(openapi_examples=KEYS)], person: AsPerson, control: Control, response: Response
 ) -> SigningKeyEntry:
     """Register the public half of a key that is kept elsewhere. Needs the role admin."""
-    key, new = await control.database.write(lambda tx: service.add_key(tx, person, body, control.clock()))
+    key, new = await control.database.write(lambda tx: signature.add_key(tx, person, body, control.clock()))
     response.status_code = 201 if new else 200
-    return service.to_response(key, [])
+    return signature.to_response(key, [])
 
 
 @router.post("/signing-keys/{key_id}/endorsements", responses=REFUSED)
@@ -93,13 +93,13 @@ async def endorse_signing_key(
     key_id: str, body: Annotated[Endorsement, Body(openapi_examples=SIGNED)], person: AsPerson, control: Control
 ) -> SigningKeyEntry:
     """Store the endorsement of a key by another one, so that agents that trust the endorsing key accept it."""
-    key = await control.database.write(lambda tx: service.endorse(tx, person, key_id, body, control.clock()))
-    return service.to_response(key, [body.key_id])
+    key = await control.database.write(lambda tx: signature.endorse(tx, person, key_id, body, control.clock()))
+    return signature.to_response(key, [body.key_id])
 
 
 @router.post("/signing-keys/{key_id}/retire", responses=REFUSED)
 async def retire_signing_key(key_id: str, person: AsPerson, control: Control) -> SigningKeyEntry:
     """Retire a key permanently. Needs the role admin."""
     own = control.signer.key_id
-    key = await control.database.write(lambda tx: service.retire(tx, person, key_id, own, control.clock()))
-    return service.to_response(key, [])
+    key = await control.database.write(lambda tx: signature.retire(tx, person, key_id, own, control.clock()))
+    return signature.to_response(key, [])

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.cli.node import restart as node_restart
+from nanny_ops.cli.node import restart
 from nanny_ops.cli.node.restart import RESTART_EXIT_CODE, Restart
 from nanny_ops.machine import trial
 from nanny_ops.machine.update_verbs import SwitchUpdate
@@ -17,8 +17,8 @@ def test_without_a_wish_the_code_stays_and_with_one_systemd_starts_it_again() ->
 
 
 def test_a_version_on_trial_that_fails_is_started_again_whatever_its_code(tmp_path: Path) -> None:
-    versions = make_prefix(tmp_path / "prefix", node_restart.running())
-    trial.begin(versions, SwitchUpdate(order_id="o", claim="", sha256="0"), node_restart.running())
+    versions = make_prefix(tmp_path / "prefix", restart.running())
+    trial.begin(versions, SwitchUpdate(order_id="o", claim="", sha256="0"), restart.running())
     systemd = {"INVOCATION_ID": "x"}
     assert [Restart(versions=versions).end(code, systemd) for code in (0, 2)] == [0, RESTART_EXIT_CODE]
     trial.confirm(versions)
@@ -27,8 +27,8 @@ def test_a_version_on_trial_that_fails_is_started_again_whatever_its_code(tmp_pa
 
 def test_without_systemd_the_starter_takes_its_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     taken: list[list[str]] = []
-    monkeypatch.setattr(node_restart.os, "execv", lambda _program, argv: taken.append(argv))
-    monkeypatch.setattr(node_restart.sys, "argv", ["nanny-agent", "run", "--log-level", "info"])
+    monkeypatch.setattr(restart.os, "execv", lambda _program, argv: taken.append(argv))
+    monkeypatch.setattr(restart.sys, "argv", ["nanny-agent", "run", "--log-level", "info"])
     versions = make_prefix(tmp_path / "prefix")
     Restart(versions=versions, wanted=True).end(0, {})
     assert taken == [[str(versions.prefix / "start"), "run", "--log-level", "info"]]

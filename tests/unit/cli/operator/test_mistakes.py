@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.patching import order
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.accounts.store import audit_store
+from nanny_ops.control.events import fleet_events
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from tests.unit.cli.operator.support.test_repetition import COMMANDS
 from tests.unit.control.app_fixtures import EMAIL, fleet, order_command
@@ -77,14 +77,16 @@ def test_a_plan_without_targets_names_the_tag(run: Run) -> None:
 
 
 def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
-    started = [change.Change("guest.started", f"lxc/{vmid}", "") for vmid in (100, 101)]
-    fleet.app.state.control.database.write_now(lambda tx: change.emit(tx, change.Place(TEAM, "", None, ""), started, 1))
+    started = [fleet_events.Change("guest.started", f"lxc/{vmid}", "") for vmid in (100, 101)]
+    fleet.app.state.control.database.write_now(
+        lambda tx: fleet_events.emit(tx, fleet_events.Place(TEAM, "", None, ""), started, 1)
+    )
     run("patch run --guest web2")
     placed = answer(run, "patch run --agent pve1 --guest web1")
     assert [row["id"] for row in answer(run, "patch list --guest web1")] == [placed["id"]]
     assert [event["object"] for event in answer(run, "event list --about web1")] == ["lxc/100"]
-    by_address = audit.Filter(None, action="patch.create", actor=EMAIL)
-    assert fleet.app.state.control.database.read_now(lambda tx: audit.page(tx, by_address, 10, 0))[1] == 2
+    by_address = audit_store.Filter(None, action="patch.create", actor=EMAIL)
+    assert fleet.app.state.control.database.read_now(lambda tx: audit_store.page(tx, by_address, 10, 0))[1] == 2
 
 
 def test_a_hold_is_found_by_its_package(run: Run) -> None:

@@ -5,15 +5,10 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import account as service
-from nanny_ops.control.accounts import tokens
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import account, tokens, users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import token_store
-from nanny_ops.control.accounts.store import user_store as store
+from nanny_ops.control.accounts.store import audit_store, team_store, token_store, user_store
 from nanny_ops.control.accounts.store.user_store import User
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams as team_table
@@ -34,30 +29,35 @@ class Site:
         self.admin = self.person(self.make("admin@example.com", "admin"))
 
     def make(self, email: str, role: str, team_id: str = "") -> User:
-        return self.database.write_now(lambda tx: people.add(tx, email, role, "x", self.now, team_id=team_id))
+        return self.database.write_now(lambda tx: users.add(tx, email, role, "x", self.now, team_id=team_id))
 
     def person(self, user: User) -> Person:
         return self.database.read_now(lambda tx: as_person(tx, user))
 
     def change(self, who: Person, user: User, **wanted: Any) -> tuple[User, bool]:
         asked = UserChange(**wanted)
-        return self.database.write_now(lambda tx: service.change(tx, who, user.id, asked, self.now))
+        return self.database.write_now(lambda tx: account.change(tx, who, user.id, asked, self.now))
 
     def add(self, who: Person, **asked: Any) -> User:
         request = UserRequest(**{"email": "new@example.com", "role": "viewer", "password": "x", **asked})
-        return self.database.write_now(lambda tx: service.add(tx, who, request, "x", self.now))
+        return self.database.write_now(lambda tx: account.add(tx, who, request, "x", self.now))
 
     def remove(self, who: Person, user: User) -> User:
-        return self.database.write_now(lambda tx: service.remove(tx, who, user.id, self.now))
+        return self.database.write_now(lambda tx: account.remove(tx, who, user.id, self.now))
 
     def roles(self, user: User) -> dict[str, str]:
-        return self.database.read_now(lambda tx: teams.roles_of(tx, user.id))
+        return self.database.read_now(lambda tx: team_store.roles_of(tx, user.id))
 
     def seen(self, who: Person) -> list[str]:
-        return [one.email for one in self.database.read_now(lambda tx: store.page(tx, service.reach(who), 50, 0))[0]]
+        return [
+            one.email for one in self.database.read_now(lambda tx: user_store.page(tx, account.reach(who), 50, 0))[0]
+        ]
 
     def noted(self) -> list[str]:
-        return [row.action for row in self.database.read_now(lambda tx: audit.after(tx, audit.Filter(teams=None), 0))]
+        return [
+            row.action
+            for row in self.database.read_now(lambda tx: audit_store.after(tx, audit_store.Filter(teams=None), 0))
+        ]
 
 
 @pytest.fixture
@@ -70,14 +70,14 @@ def test_a_change_is_made_once_and_noted(site: Site) -> None:
     for wanted in ({"role": "viewer"}, {"disabled": True}, {"disabled": False}, {"name": "Op"}):
         assert site.change(site.admin, user, **wanted)[1]
         assert not site.change(site.admin, user, **wanted)[1]
-    assert site.roles(user) == {teams.DEFAULT: "viewer"}
+    assert site.roles(user) == {team_store.DEFAULT: "viewer"}
     assert site.noted()[2:] == ["user.role", "user.disable", "user.enable", "user.rename"]
     with pytest.raises(ValidationFailed, match="printable"):
         site.change(site.admin, user, name="a\x1b[2J")
 
 
 def test_nobody_takes_their_own_rights(site: Site) -> None:
-    me = site.database.read_now(lambda tx: store.get(tx, site.admin.id))
+    me = site.database.read_now(lambda tx: user_store.get(tx, site.admin.id))
     assert me is not None
     site.make("second@example.com", "admin")
     for wanted in ({"role": "viewer"}, {"disabled": True}):
@@ -89,9 +89,9 @@ def test_nobody_takes_their_own_rights(site: Site) -> None:
 
 
 def test_the_only_admin_of_the_installation_stays(site: Site) -> None:
-    me = site.database.read_now(lambda tx: store.get(tx, site.admin.id))
+    me = site.database.read_now(lambda tx: user_store.get(tx, site.admin.id))
     assert me is not None
-    root = site.database.read_now(service.local)
+    root = site.database.read_now(account.local)
     for wanted in ({"role": "viewer"}, {"disabled": True}):
         with pytest.raises(Conflict, match="only admin"):
             site.change(root, me, **wanted)
@@ -101,7 +101,7 @@ def test_the_only_admin_of_the_installation_stays(site: Site) -> None:
     assert site.change(root, me, role="viewer")[1]
     with pytest.raises(Forbidden, match="any more"):  # what was looked up before that counts no more
         site.change(site.admin, second, disabled=True)
-    assert site.roles(me) == {teams.DEFAULT: "viewer"}
+    assert site.roles(me) == {team_store.DEFAULT: "viewer"}
 
 
 def test_an_admin_of_a_team_has_the_accounts_of_that_team_alone(site: Site) -> None:
@@ -109,14 +109,14 @@ def test_an_admin_of_a_team_has_the_accounts_of_that_team_alone(site: Site) -> N
     assert not lead.is_admin
     own, foreign = site.make("own@example.com", "viewer", OTHER), site.make("foreign@example.com", "viewer")
     both = site.make("both@example.com", "viewer", OTHER)
-    site.database.write_now(lambda tx: teams.join(tx, both.id, teams.DEFAULT, "viewer"))
+    site.database.write_now(lambda tx: team_store.join(tx, both.id, team_store.DEFAULT, "viewer"))
     assert site.seen(lead) == ["lead@example.com", "own@example.com"]
     assert site.change(lead, own, role="operator")[1]
     assert site.roles(own) == {OTHER: "operator"}
     for user in (foreign, both):
         with pytest.raises(NotFound):
             site.change(lead, user, disabled=True)
-    for asked in ({"team_id": teams.DEFAULT}, {"team_id": "team-none"}):
+    for asked in ({"team_id": team_store.DEFAULT}, {"team_id": "team-none"}):
         with pytest.raises(NotFound):
             site.add(lead, **asked)
     for wanted in ({"role": "admin"}, {"role": "admin", "team_id": ""}):
@@ -129,7 +129,7 @@ def test_an_admin_of_a_team_has_the_accounts_of_that_team_alone(site: Site) -> N
 
 def test_others_and_narrow_tokens_have_no_accounts(site: Site) -> None:
     operator = site.person(site.make("op@example.com", "operator"))
-    narrow = Person(site.admin.id, "", "", False, {teams.DEFAULT: "admin"}, scopes={"patch"})
+    narrow = Person(site.admin.id, "", "", False, {team_store.DEFAULT: "admin"}, scopes={"patch"})
     for who in (operator, narrow):
         with pytest.raises(Forbidden):
             site.seen(who)
@@ -141,7 +141,7 @@ def test_who_was_admin_everywhere_keeps_the_team_that_is_named(site: Site) -> No
     second = site.make("second@example.com", "admin")
     changed, _ = site.change(site.admin, second, role="admin", team_id=OTHER)
     assert (changed.is_admin, site.roles(second)) == (False, {OTHER: "admin"})
-    site.database.write_now(lambda tx: teams.join(tx, second.id, teams.DEFAULT, "viewer"))
+    site.database.write_now(lambda tx: team_store.join(tx, second.id, team_store.DEFAULT, "viewer"))
     with pytest.raises(ValidationFailed, match="name one of them"):
         site.change(site.admin, second, role="viewer")
 
@@ -162,11 +162,11 @@ def test_a_removed_account_leaves_no_token_that_works(site: Site) -> None:
 def test_a_password_is_noted_and_never_written_down(site: Site) -> None:
     user = site.make("op@example.com", "operator")
     later = site.now + timedelta(seconds=5)
-    site.database.write_now(lambda tx: service.set_password(tx, site.admin, user.id, "hash-of-it", later))
-    changed = site.database.read_now(lambda tx: store.get(tx, user.id))
+    site.database.write_now(lambda tx: account.set_password(tx, site.admin, user.id, "hash-of-it", later))
+    changed = site.database.read_now(lambda tx: user_store.get(tx, user.id))
     assert changed is not None
     assert changed.password_hash == "hash-of-it"
-    rows = site.database.read_now(lambda tx: audit.after(tx, audit.Filter(teams=None), 0))
+    rows = site.database.read_now(lambda tx: audit_store.after(tx, audit_store.Filter(teams=None), 0))
     assert rows[-1].action == "user.password"
     assert "hash-of-it" not in rows[-1].detail
     assert "secret" not in repr(UserRequest(email="a@b", role="viewer", password="secret"))

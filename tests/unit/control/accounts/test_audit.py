@@ -5,22 +5,17 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import audit as service
-from nanny_ops.control.accounts import tokens
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import audit, tokens, users
 from nanny_ops.control.accounts.keyring import Claims, Keyring
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.sessions import as_person
-from nanny_ops.control.accounts.store import audit_store as store
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import audit_store, team_store
 from nanny_ops.control.accounts.store.audit_store import Filter
 from nanny_ops.control.agents import agent_service, enrollment
 from nanny_ops.control.db.audit_actor import Caller
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.scripts import scripts as script
+from nanny_ops.control.orders import lifecycle, order_service
+from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Forbidden, LoginFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import DeviceAuthStart, Refresh, Register, RegisterWithToken
@@ -30,19 +25,19 @@ from nanny_ops.protocol.token import EnrollmentTokenRequest
 
 RING = Keyring(b"k" * 32)
 PASSWORD = "correct horse battery staple"
-ADMIN = Person("user-1", "a@example.com", "a", True, {teams.DEFAULT: "admin"})
+ADMIN = Person("user-1", "a@example.com", "a", True, {team_store.DEFAULT: "admin"})
 
 
 def noted(database: Database) -> list[tuple[str, str]]:
     return [(row.action, row.object) for row in rows(database)]
 
 
-def rows(database: Database) -> list[store.Row]:
-    return database.read_now(lambda tx: store.after(tx, Filter(teams=None), 0))
+def rows(database: Database) -> list[audit_store.Row]:
+    return database.read_now(lambda tx: audit_store.after(tx, Filter(teams=None), 0))
 
 
 def operator(database: Database, now: datetime) -> Person:
-    return database.write_now(lambda tx: as_person(tx, people.add(tx, "op@example.com", "operator", "x", now)))
+    return database.write_now(lambda tx: as_person(tx, users.add(tx, "op@example.com", "operator", "x", now)))
 
 
 def enrolled(database: Database, who: Person, now: datetime) -> str:
@@ -70,7 +65,7 @@ def test_the_life_of_an_agent(database: Database, now: datetime) -> None:
         ("token.revoke", token_id),
         ("revoke", agent_id),
     ]
-    assert service.to_response(rows(database)[2]).detail == {"hostname": "pve1", "allowed_by": token_id}
+    assert audit.to_response(rows(database)[2]).detail == {"hostname": "pve1", "allowed_by": token_id}
 
 
 @pytest.mark.parametrize("allow", [True, False])
@@ -83,7 +78,7 @@ def test_a_persons_decision(database: Database, now: datetime, allow: bool) -> N
     database.write_now(lambda tx: enrollment.register(tx, claim, "192.0.2.1", RING, now))
     decided = rows(database)[1]
     assert (decided.action, decided.object) == ("allow" if allow else "deny", code.user_code)
-    assert service.to_response(decided).detail == {"hostname": "pve1", "peer": "192.0.2.1"}
+    assert audit.to_response(decided).detail == {"hostname": "pve1", "peer": "192.0.2.1"}
     assert [action for action, _ in noted(database)[2:]] == (["enrol"] if allow else [])
     assert code.device_code not in repr(rows(database))
 
@@ -92,17 +87,19 @@ def test_the_life_of_an_order(database: Database, now: datetime) -> None:
     who = operator(database, now)
     agent_id = enrolled(database, who, now)
     upload = ScriptUpload(name="own", content="#!/bin/sh\necho '[]'\n")
-    own, _ = database.write_now(lambda tx: script.add(tx, who, upload, now))
-    database.write_now(lambda tx: script.add(tx, who, upload, now))
+    own, _ = database.write_now(lambda tx: scripts.add(tx, who, upload, now))
+    database.write_now(lambda tx: scripts.add(tx, who, upload, now))
     asked = PatchRequest(agent_id=agent_id, mode="dry-run", script_id=own.id, script_args="--password hunter2")
-    one, _ = database.write_now(lambda tx: orders.place(tx, who, "patch", asked, "key", now))
-    database.write_now(lambda tx: orders.place(tx, who, "patch", asked, "key", now))
-    database.write_now(lambda tx: script.get_for_download(tx, own.id, HostAgent(agent_id, teams.DEFAULT, "pve1"), now))
-    database.write_now(lambda tx: orders.cancel(tx, who, one.id, now, "patch"))
-    database.write_now(lambda tx: orders.cancel(tx, who, one.id, now, "patch"))
-    two, _ = database.write_now(lambda tx: orders.place(tx, who, "patch", asked, "", now))
+    one, _ = database.write_now(lambda tx: order_service.place(tx, who, "patch", asked, "key", now))
+    database.write_now(lambda tx: order_service.place(tx, who, "patch", asked, "key", now))
+    database.write_now(
+        lambda tx: scripts.get_for_download(tx, own.id, HostAgent(agent_id, team_store.DEFAULT, "pve1"), now)
+    )
+    database.write_now(lambda tx: order_service.cancel(tx, who, one.id, now, "patch"))
+    database.write_now(lambda tx: order_service.cancel(tx, who, one.id, now, "patch"))
+    two, _ = database.write_now(lambda tx: order_service.place(tx, who, "patch", asked, "", now))
     late = now + timedelta(days=2)
-    database.write_now(lambda tx: operations.sweep(tx, late))
+    database.write_now(lambda tx: lifecycle.sweep(tx, late))
     assert noted(database)[3:] == [
         ("script.add", own.id),
         ("patch.create", one.id),
@@ -112,7 +109,7 @@ def test_the_life_of_an_order(database: Database, now: datetime) -> None:
         ("patch.create", two.id),
         ("patch.end", two.id),
     ]
-    ended = service.to_response(rows(database)[-1])
+    ended = audit.to_response(rows(database)[-1])
     assert (ended.detail["status"], ended.detail["outcome"], ended.detail["agent"]) == ("expired", "expired", agent_id)
     assert "hunter2" not in repr(rows(database))
 
@@ -137,19 +134,19 @@ def test_a_copy_of_a_refresh_token(database: Database, now: datetime) -> None:
 def test_investigations_too(database: Database, now: datetime) -> None:
     who = operator(database, now)
     asked = InvestigationRequest(agent_id=enrolled(database, who, now), issue="why is it slow at night", priority="low")
-    made = database.write_now(lambda tx: order.place(tx, who, "investigation", asked, "", now))[0]
+    made = database.write_now(lambda tx: order_service.place(tx, who, "investigation", asked, "", now))[0]
     assert noted(database)[-1] == ("investigation.create", made.id)
 
 
 async def test_signing_in_and_out(database: Database, now: datetime) -> None:
-    hashed = people.hash_password(PASSWORD)
-    user = await database.write(lambda tx: people.add(tx, "op@example.com", "operator", hashed, now))
-    await people.authenticate(database, "op@example.com", PASSWORD, now)
+    hashed = users.hash_password(PASSWORD)
+    user = await database.write(lambda tx: users.add(tx, "op@example.com", "operator", hashed, now))
+    await users.authenticate(database, "op@example.com", PASSWORD, now)
     for email, password in (("op@example.com", "wrong"), ("typed-my-pass-phrase", PASSWORD)):
         with pytest.raises(LoginFailed):
-            await people.authenticate(database, email, password, now)
+            await users.authenticate(database, email, password, now)
     claims = Claims(user.id, "user", "jti", int(now.timestamp()) + 60)
-    await database.write(lambda tx: people.sign_out(tx, claims, now))
+    await database.write(lambda tx: users.sign_out(tx, claims, now))
     assert noted(database)[1:] == [
         ("login", user.id),
         ("login_failed", user.id),
@@ -162,11 +159,11 @@ async def test_signing_in_and_out(database: Database, now: datetime) -> None:
 
 def test_reading_on_is_noted_once_in_a_while(database: Database, now: datetime) -> None:
     reader = Caller("person", "user-1")
-    database.write_now(lambda tx: (setattr(tx, "caller", reader), service.note(tx, "log.read", "op-1", now)))
+    database.write_now(lambda tx: (setattr(tx, "caller", reader), audit.note(tx, "log.read", "op-1", now)))
 
     def is_fresh(minutes: int, who: Any = ADMIN, thing: str = "op-1") -> bool:
         later = now + timedelta(minutes=minutes)
-        return database.read_now(lambda tx: service.is_fresh(tx, who, "log.read", thing, later))
+        return database.read_now(lambda tx: audit.is_fresh(tx, who, "log.read", thing, later))
 
     assert is_fresh(9)
     assert not is_fresh(10)
@@ -175,31 +172,32 @@ def test_reading_on_is_noted_once_in_a_while(database: Database, now: datetime) 
 
 
 def test_admins_read_what_is_theirs(database: Database, now: datetime) -> None:
-    database.write_now(lambda tx: service.note(tx, "revoke", "agent-1", now, "team-1"))
-    database.write_now(lambda tx: service.note(tx, "revoke", "agent-2", now, "team-2"))
-    database.write_now(lambda tx: service.note(tx, "login", "user-1", now))
+    database.write_now(lambda tx: audit.note(tx, "revoke", "agent-1", now, "team-1"))
+    database.write_now(lambda tx: audit.note(tx, "revoke", "agent-2", now, "team-2"))
+    database.write_now(lambda tx: audit.note(tx, "login", "user-1", now))
 
     def seen(who: Person) -> list[str]:
         return [
-            row.object for row in database.read_now(lambda tx: store.page(tx, service.visible_entries(who), 50, 0))[0]
+            row.object
+            for row in database.read_now(lambda tx: audit_store.page(tx, audit.visible_entries(who), 50, 0))[0]
         ]
 
     assert seen(ADMIN) == ["user-1", "agent-2", "agent-1"]
     assert seen(Person("u", "", "", False, {"team-1": "admin", "team-2": "operator"})) == ["agent-1"]
     with pytest.raises(Forbidden):
-        service.visible_entries(Person("u", "", "", False, {"team-1": "operator"}))
+        audit.visible_entries(Person("u", "", "", False, {"team-1": "operator"}))
 
 
 async def test_every_entry_is_exported_in_order(database: Database, now: datetime) -> None:
     for number in range(3):
-        await database.write(lambda tx, number=number: service.note(tx, "revoke", f"a{number}", now))
-    text = "".join([piece async for piece in service.lines(database, Filter(teams=None))])
+        await database.write(lambda tx, number=number: audit.note(tx, "revoke", f"a{number}", now))
+    text = "".join([piece async for piece in audit.lines(database, Filter(teams=None))])
     assert [line.count(f'"object": "a{number}"') for number, line in enumerate(text.splitlines())] == [1, 1, 1]
     assert f'"at": {micros(now)}' in text
 
 
 def test_callers_are_named_by_what_they_are() -> None:
-    assert service.caller(ADMIN, "192.0.2.1", "r") == Caller("person", "user-1", "a@example.com", "", "192.0.2.1", "r")
+    assert audit.caller(ADMIN, "192.0.2.1", "r") == Caller("person", "user-1", "a@example.com", "", "192.0.2.1", "r")
     agent = HostAgent("agent-1", "t", "pve1", token_id="token-1")
-    assert service.caller(agent, "p", "r") == Caller("agent", "agent-1", "pve1", "token-1", "p", "r")
-    assert service.caller(None, "p", "r") == Caller("nobody", "", "", "", "p", "r")
+    assert audit.caller(agent, "p", "r") == Caller("agent", "agent-1", "pve1", "token-1", "p", "r")
+    assert audit.caller(None, "p", "r") == Caller("nobody", "", "", "", "p", "r")

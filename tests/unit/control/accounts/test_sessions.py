@@ -6,14 +6,13 @@ from typing import Any
 import pytest
 from sqlalchemy import event
 
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.keyring import SESSION_IDLE, SESSION_LIFE, Keyring
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.sessions import MIN_RECHECK_INTERVAL, RECHECK_INTERVAL, Sessions, begin, renew
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.agents import agent_service
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import AgentRevoked, Forbidden, TokenExpired, TokenInvalid
 from nanny_ops.protocol.clock import micros, now
@@ -22,16 +21,18 @@ RING = Keyring(b"k" * 32)
 
 
 async def agent_token(database: Database) -> str:
-    row = agents.Agent("agent-1", teams.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", micros(now()))
-    await database.write(lambda tx: agents.add(tx, row))
+    row = agent_store.Agent(
+        "agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", micros(now())
+    )
+    await database.write(lambda tx: agent_store.add(tx, row))
     return RING.access_token("agent-1", "agent", now())
 
 
 @pytest.mark.rows("G0-AU-09")
 async def test_a_revoked_agent_is_refused_at_once(database: Database) -> None:
     token, sessions = await agent_token(database), Sessions(RING, database)
-    assert (await sessions.resolve(token, now()))[0] == HostAgent("agent-1", teams.DEFAULT, "pve1")
-    await database.write(lambda tx: agents.change(tx, "agent-1", status="revoked"))
+    assert (await sessions.resolve(token, now()))[0] == HostAgent("agent-1", team_store.DEFAULT, "pve1")
+    await database.write(lambda tx: agent_store.change(tx, "agent-1", status="revoked"))
     sessions.forget("agent-1")
     with pytest.raises(AgentRevoked):
         await sessions.resolve(token, now())
@@ -41,7 +42,7 @@ async def test_a_revoked_agent_is_refused_at_once(database: Database) -> None:
 async def test_a_change_made_by_another_process_counts_within_seconds(database: Database, notified: bool) -> None:
     token, sessions, at = await agent_token(database), Sessions(RING, database), now()
     await sessions.resolve(token, at)
-    who = Person("user-1", "a@example.com", "a", True, {teams.DEFAULT: "admin"})
+    who = Person("user-1", "a@example.com", "a", True, {team_store.DEFAULT: "admin"})
     await database.write(lambda tx: agent_service.revoke(tx, who, "agent-1", now()))
     assert (await sessions.resolve(token, at))[0].id == "agent-1"
     if notified:
@@ -72,37 +73,37 @@ async def test_a_remembered_token_still_expires(database: Database) -> None:
 
 
 async def test_people_who_signed_out_or_were_disabled_are_refused(database: Database, now: datetime) -> None:
-    user = await database.write(lambda tx: people.add(tx, "op@example.com", "operator", "x", now))
+    user = await database.write(lambda tx: users.add(tx, "op@example.com", "operator", "x", now))
     from nanny_ops.protocol.clock import now as clock
 
     token, sessions = RING.access_token(user.id, "user", clock()), Sessions(RING, database)
     who, claims = await sessions.resolve(token, clock())
     assert isinstance(who, Person)
-    assert who.roles == {teams.DEFAULT: "operator"}
-    await database.write(lambda tx: people.sign_out(tx, claims, clock()))
+    assert who.roles == {team_store.DEFAULT: "operator"}
+    await database.write(lambda tx: users.sign_out(tx, claims, clock()))
     sessions.forget(user.id)
     with pytest.raises(TokenInvalid, match="signing out"):
         await sessions.resolve(token, clock())
     other = RING.access_token(user.id, "user", clock())
-    await database.write(lambda tx: users.change(tx, user.id, disabled=True))
+    await database.write(lambda tx: user_store.change(tx, user.id, disabled=True))
     with pytest.raises(Forbidden):
         await sessions.resolve(other, clock())
 
 
 async def test_a_new_password_ends_what_was_issued_before_it(database: Database) -> None:
-    user = await database.write(lambda tx: people.add(tx, "a@example.com", "viewer", "x", now()))
+    user = await database.write(lambda tx: users.add(tx, "a@example.com", "viewer", "x", now()))
     issued = now()
     token, sessions = RING.access_token(user.id, "user", issued), Sessions(RING, database)
-    await database.write(lambda tx: users.change(tx, user.id, sessions_since=micros(issued)))
+    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=micros(issued)))
     assert (await sessions.resolve(token, now()))[0].id == user.id
-    await database.write(lambda tx: users.change(tx, user.id, sessions_since=micros(issued) + 1))
+    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=micros(issued) + 1))
     sessions.forget(user.id)
     with pytest.raises(TokenInvalid, match="password"):
         await sessions.resolve(token, now())
 
 
 async def test_a_session_goes_on_while_it_is_used_but_not_for_ever(database: Database) -> None:
-    user = await database.write(lambda tx: people.add(tx, "s@example.com", "viewer", "x", now()))
+    user = await database.write(lambda tx: users.add(tx, "s@example.com", "viewer", "x", now()))
     at, told = now(), begin(RING, user.id, now())
 
     async def go_on(after: timedelta) -> dict[str, Any]:
@@ -117,16 +118,16 @@ async def test_a_session_goes_on_while_it_is_used_but_not_for_ever(database: Dat
 
 
 async def test_a_session_ends_with_the_password_and_with_signing_out(database: Database) -> None:
-    user = await database.write(lambda tx: people.add(tx, "t@example.com", "viewer", "x", now()))
+    user = await database.write(lambda tx: users.add(tx, "t@example.com", "viewer", "x", now()))
     told, other = begin(RING, user.id, now()), begin(RING, user.id, now())
     claims = RING.read_access(told["access_token"], now())
-    await database.write(lambda tx: people.sign_out(tx, claims, now()))
+    await database.write(lambda tx: users.sign_out(tx, claims, now()))
     with pytest.raises(TokenInvalid, match="signing out"):
         await database.read(lambda tx: renew(tx, RING, told["refresh_token"], now()))
     assert (await database.read(lambda tx: renew(tx, RING, other["refresh_token"], now())))["access_token"]
-    await database.write(lambda tx: users.delete_expired_tokens(tx, micros(now() + SESSION_LIFE)))
+    await database.write(lambda tx: user_store.delete_expired_tokens(tx, micros(now() + SESSION_LIFE)))
     with pytest.raises(TokenInvalid):
         await database.read(lambda tx: renew(tx, RING, told["refresh_token"], now()))
-    await database.write(lambda tx: users.change(tx, user.id, sessions_since=micros(now())))
+    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=micros(now())))
     with pytest.raises(TokenInvalid, match="password"):
         await database.read(lambda tx: renew(tx, RING, other["refresh_token"], now()))

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.control.accounts import account, team_key
-from nanny_ops.control.accounts.store import team_store as store
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NotConfigured
@@ -22,8 +22,8 @@ def site(database: Database) -> Database:
     """Return a store with two teams."""
 
     def step(tx: Tx) -> None:
-        store.ensure_default(tx, 0)
-        store.add(tx, "team-lab", "lab", 0)
+        team_store.ensure_default(tx, 0)
+        team_store.add(tx, "team-lab", "lab", 0)
 
     database.write_now(step)
     return database
@@ -44,7 +44,7 @@ def test_a_run_gets_the_key_that_is_shown(site: Database, now: datetime, tmp_pat
     file.write_text(private)
     assert keygen("-y", "-f", file).split()[:2] == shown.public_key.split()[:2]
     assert shown.fingerprint in keygen("-l", "-f", file)
-    known = site.read_now(lambda tx: store.key(tx, "team-lab"))
+    known = site.read_now(lambda tx: team_store.key(tx, "team-lab"))
     assert known is not None
     assert b"OPENSSH" not in known.sealed
 
@@ -65,7 +65,7 @@ def test_the_first_team_keeps_the_key_that_is_set(site: Database, now: datetime,
         return site.read_now(lambda tx: team_key.get_public_key(tx, account.local(tx), "default", settings))
 
     assert shown(UNSET) is None
-    assert site.write_now(lambda tx: team_key.private(tx, store.DEFAULT, UNSET, now)) == ""
+    assert site.write_now(lambda tx: team_key.private(tx, team_store.DEFAULT, UNSET, now)) == ""
     for kind, phrase in (("ed25519", ""), ("rsa", ""), ("ecdsa", "a pass phrase")):
         file = tmp_path / kind
         keygen("-q", "-t", kind, "-b", "2048" if kind == "rsa" else "256", "-N", phrase, "-f", file)
@@ -73,7 +73,7 @@ def test_the_first_team_keeps_the_key_that_is_set(site: Database, now: datetime,
         told = shown(given)
         assert told is not None
         assert told.public_key.split()[1] == file.with_suffix(".pub").read_text().split()[1], kind
-        assert site.write_now(lambda tx, given=given: team_key.private(tx, store.DEFAULT, given, now)) == ""  # type: ignore[misc]
+        assert site.write_now(lambda tx, given=given: team_key.private(tx, team_store.DEFAULT, given, now)) == ""  # type: ignore[misc]
         with pytest.raises(Conflict, match="playbook_ssh_key_file"):
             site.write_now(lambda tx, given=given: team_key.renew(tx, account.local(tx), "default", given, now))  # type: ignore[misc]
     file.with_suffix(".pub").unlink()

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from nanny_ops.control.accounts import tickets as ticket
+from nanny_ops.control.accounts import tickets
 from nanny_ops.control.accounts.keyring import Keyring
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import TokenInvalid
@@ -13,12 +13,12 @@ from nanny_ops.errors import TokenInvalid
 
 def test_a_ticket_is_redeemed_once(database: Database, now: datetime) -> None:
     keyring = Keyring(b"one")
-    issued = ticket.issue(keyring, "user", "token", now)
+    issued = tickets.issue(keyring, "user", "token", now)
     for keys, at in ((Keyring(b"two"), now), (keyring, now + timedelta(seconds=61))):
         with pytest.raises(TokenInvalid):
-            asyncio.run(ticket.redeem(database, keys, issued, at))
-    assert asyncio.run(ticket.redeem(database, keyring, issued, now)) == "token"
+            asyncio.run(tickets.redeem(database, keys, issued, at))
+    assert asyncio.run(tickets.redeem(database, keyring, issued, now)) == "token"
     with pytest.raises(TokenInvalid):
-        asyncio.run(ticket.redeem(database, keyring, issued + "=", now))
+        asyncio.run(tickets.redeem(database, keyring, issued + "=", now))
     with pytest.raises(TokenInvalid):
-        ticket.read_cookie(keyring, issued, now)
+        tickets.read_cookie(keyring, issued, now)

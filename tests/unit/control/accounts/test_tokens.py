@@ -5,17 +5,14 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import tokens as service
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import tokens, users
 from nanny_ops.control.accounts.keyring import Keyring, digest
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.sessions import Sessions, as_person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import token_store as store
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import team_store, token_store, user_store
 from nanny_ops.control.accounts.tokens import FLEET, OWN
 from nanny_ops.control.agents import agent_service, enrollment
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.errors import (
@@ -37,17 +34,17 @@ PEER = "192.0.2.9"
 
 def person(database: Database, now: datetime, role: str = "operator", email: str = "") -> Person:
     name = email or f"{role}@example.com"
-    return database.write_now(lambda tx: as_person(tx, people.add(tx, name, role, "x", now)))
+    return database.write_now(lambda tx: as_person(tx, users.add(tx, name, role, "x", now)))
 
 
 def fleet(database: Database, who: Person, now: datetime, **asked: Any) -> TokenIssued:
     request = EnrollmentTokenRequest(**{"name": "rack 4", **asked})
-    return service.issued(database.write_now(lambda tx: service.add_enrollment(tx, who, request, now)), now)
+    return tokens.issued(database.write_now(lambda tx: tokens.add_enrollment(tx, who, request, now)), now)
 
 
 def own(database: Database, who: Person, now: datetime, **asked: Any) -> TokenIssued:
     request = TokenRequest(**{"name": "nightly", **asked})
-    return service.issued(database.write_now(lambda tx: service.add(tx, who, request, now)), now)
+    return tokens.issued(database.write_now(lambda tx: tokens.add(tx, who, request, now)), now)
 
 
 def enrol(database: Database, secret: str, now: datetime, *, peer: str = PEER, **said: Any) -> TokenAnswer:
@@ -56,15 +53,15 @@ def enrol(database: Database, secret: str, now: datetime, *, peer: str = PEER, *
 
 
 def seen(database: Database, who: Person, kinds: tuple[str, ...]) -> list[str]:
-    visible = service.visible(who, kinds)
-    return [token.id for token in database.read_now(lambda tx: store.page(tx, visible, 50, 0))[0]]
+    visible = tokens.visible(who, kinds)
+    return [token.id for token in database.read_now(lambda tx: token_store.page(tx, visible, 50, 0))[0]]
 
 
 def test_tokens_are_asked_for_by_their_name(database: Database, now: datetime) -> None:
     who = person(database, now)
-    visible = service.visible(who, service.OWN)
+    visible = tokens.visible(who, tokens.OWN)
     made = [own(database, who, now, name=name, scopes=["read"]).id for name in ("a", "b")]
-    found, total = database.read_now(lambda tx: store.page(tx, visible, 50, 0, "b"))
+    found, total = database.read_now(lambda tx: token_store.page(tx, visible, 50, 0, "b"))
     assert ([one.id for one in found], total) == (made[1:], 1)
 
 
@@ -75,9 +72,9 @@ def other_team(tx: Tx) -> None:
 def test_a_machine_enrols_without_a_person_and_gets_team_and_tags(database: Database, now: datetime) -> None:
     made = fleet(database, person(database, now), now, tags=["rack4", "night "])
     answer = enrol(database, made.token, now, platform="debian")
-    agent = database.read_now(lambda tx: agents.find(tx, answer.agent_id))
+    agent = database.read_now(lambda tx: agent_store.find(tx, answer.agent_id))
     assert agent is not None
-    assert (agent.team_id, agent.tags, agent.enrolled_by) == (teams.DEFAULT, ["night", "rack4"], made.id)
+    assert (agent.team_id, agent.tags, agent.enrolled_by) == (team_store.DEFAULT, ["night", "rack4"], made.id)
     assert agent_service.to_response(agent, now).tags == ["night", "rack4"]
     assert RING.read_refresh(answer.refresh_token).generation == 1
 
@@ -92,9 +89,9 @@ def test_uses_are_counted_and_a_lost_answer_costs_none(database: Database, now: 
     with pytest.raises(Forbidden, match="used up"):
         enrol(database, made.token, now, attempt="\ud800\0")
     assert enrol(database, made.token, now, attempt="b")
-    kept = database.read_now(lambda tx: store.by_hash(tx, digest(made.token)))
+    kept = database.read_now(lambda tx: token_store.by_hash(tx, digest(made.token)))
     assert kept is not None
-    shown = service.to_response(kept, now)
+    shown = tokens.to_response(kept, now)
     assert (shown.uses, shown.condition, shown.last_used_at) == (2, "used_up", "2026-01-31T02:00:00.000Z")
 
 
@@ -133,8 +130,8 @@ def test_expired_revoked_and_unknown_tokens_are_told_apart(database: Database, n
     made = fleet(database, who, now, expires_in=60)
     with pytest.raises(TokenExpired):
         enrol(database, made.token, now + timedelta(seconds=60))
-    ended = database.write_now(lambda tx: service.revoke(tx, who, made.id, FLEET, now))
-    again = database.write_now(lambda tx: service.revoke(tx, who, made.id, FLEET, now + timedelta(hours=1)))
+    ended = database.write_now(lambda tx: tokens.revoke(tx, who, made.id, FLEET, now))
+    again = database.write_now(lambda tx: tokens.revoke(tx, who, made.id, FLEET, now + timedelta(hours=1)))
     assert ended.revoked_at == again.revoked_at == micros(now)
     with pytest.raises(TokenInvalid, match="revoked"):
         enrol(database, made.token, now)
@@ -161,13 +158,13 @@ async def test_an_operators_token_is_its_owner_in_one_team_within_its_scopes(dat
     with pytest.raises(Forbidden, match="enrol"):
         who.require("team-2", "operator", "enrol")
     with pytest.raises(Forbidden, match="role"):
-        who.require(teams.DEFAULT, "viewer", "read")
+        who.require(team_store.DEFAULT, "viewer", "read")
 
 
 async def test_it_dies_with_its_owners_rights(database: Database, now: datetime) -> None:
     owner = person(database, now)
     made = own(database, owner, now, scopes=["read"])
-    database.write_now(lambda tx: users.change(tx, owner.id, disabled=True))
+    database.write_now(lambda tx: user_store.change(tx, owner.id, disabled=True))
     with pytest.raises(Forbidden, match="disabled"):
         await Sessions(RING, database).resolve(made.token, now)
 
@@ -178,7 +175,7 @@ async def test_its_last_use_is_noted_once_a_minute(database: Database, now: date
 
     async def noted(seconds: int) -> int | None:
         await sessions.resolve(made.token, now + timedelta(seconds=seconds))
-        kept = await database.read(lambda tx: store.by_hash(tx, digest(made.token)))
+        kept = await database.read(lambda tx: token_store.by_hash(tx, digest(made.token)))
         return None if kept is None else kept.last_used_at
 
     first = await noted(0)
@@ -191,7 +188,7 @@ async def test_a_revoked_token_is_refused_at_once_where_it_was_remembered(databa
     owner = person(database, now)
     made, sessions = own(database, owner, now, scopes=["read"]), Sessions(RING, database)
     await sessions.resolve(made.token, now)
-    await database.write(lambda tx: service.revoke(tx, owner, made.id, OWN, now))
+    await database.write(lambda tx: tokens.revoke(tx, owner, made.id, OWN, now))
     sessions.forget(made.id)
     with pytest.raises(TokenInvalid):
         await sessions.resolve(made.token, now)
@@ -204,7 +201,7 @@ async def test_an_agents_token_speaks_for_that_agent_while_it_is_trusted(databas
     sessions = Sessions(RING, database)
     assert made.token.startswith("nsk_")
     principal, claims = await sessions.resolve(made.token, now)
-    assert principal == HostAgent(agent_id, teams.DEFAULT, "pve1", token_id=made.id)
+    assert principal == HostAgent(agent_id, team_store.DEFAULT, "pve1", token_id=made.id)
     assert claims.audience == "agent"
     with pytest.raises(TokenInvalid, match="not an enrolment token"):
         enrol(database, made.token, now)
@@ -229,10 +226,10 @@ def test_who_sees_and_ends_which(database: Database, now: datetime) -> None:
     assert seen(database, viewer, OWN) == [looks.id]
     assert set(seen(database, admin, OWN)) == {mine.id, looks.id}
     with pytest.raises(NotFound):
-        database.write_now(lambda tx: service.revoke(tx, bob, mine.id, OWN, now))
+        database.write_now(lambda tx: tokens.revoke(tx, bob, mine.id, OWN, now))
     with pytest.raises(NotFound):  # not by the other address either
-        database.write_now(lambda tx: service.revoke(tx, ann, rack.id, OWN, now))
-    assert database.write_now(lambda tx: service.revoke(tx, admin, mine.id, OWN, now)).revoked_at == micros(now)
+        database.write_now(lambda tx: tokens.revoke(tx, ann, rack.id, OWN, now))
+    assert database.write_now(lambda tx: tokens.revoke(tx, admin, mine.id, OWN, now)).revoked_at == micros(now)
 
 
 def test_another_teams_tokens_do_not_exist(database: Database, now: datetime) -> None:
@@ -241,11 +238,11 @@ def test_another_teams_tokens_do_not_exist(database: Database, now: datetime) ->
     stranger = Person("user-9", "s@example.com", "s", False, {"team-2": "admin"})
     assert seen(database, stranger, FLEET) == []
     with pytest.raises(NotFound):
-        database.write_now(lambda tx: service.revoke(tx, stranger, rack.id, FLEET, now))
+        database.write_now(lambda tx: tokens.revoke(tx, stranger, rack.id, FLEET, now))
     with pytest.raises(Forbidden):
-        fleet(database, stranger, now, team_id=teams.DEFAULT)
+        fleet(database, stranger, now, team_id=team_store.DEFAULT)
     with pytest.raises(Forbidden):
-        own(database, stranger, now, scopes=["read"], team_id=teams.DEFAULT)
+        own(database, stranger, now, scopes=["read"], team_id=team_store.DEFAULT)
 
 
 async def test_a_token_makes_no_second_one_that_could_outlive_it(database: Database, now: datetime) -> None:
@@ -272,7 +269,7 @@ def test_a_range_that_is_none_is_refused(database: Database, now: datetime) -> N
 
 def test_the_secret_is_stored_nowhere(database: Database, now: datetime) -> None:
     made = fleet(database, person(database, now), now)
-    kept = database.read_now(lambda tx: store.by_hash(tx, digest(made.token)))
+    kept = database.read_now(lambda tx: token_store.by_hash(tx, digest(made.token)))
     assert kept is not None
     assert made.token not in repr(kept)
     assert made.token not in repr(made)

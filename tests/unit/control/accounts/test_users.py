@@ -6,10 +6,9 @@ import pytest
 from argon2 import PasswordHasher, extract_parameters
 from argon2.exceptions import VerifyMismatchError
 
-from nanny_ops.control.accounts import users as service
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.sessions import as_person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import Conflict, LoginFailed, ValidationFailed
 
@@ -22,45 +21,45 @@ def cheap_passwords() -> None:
 
 
 async def test_only_the_right_password_of_an_open_account_signs_in(database: Database, now: datetime) -> None:
-    hashed = service.hash_password(PASSWORD)
+    hashed = users.hash_password(PASSWORD)
     assert hashed.startswith("$argon2id$")
-    made = await database.write(lambda tx: service.add(tx, "Op@Example.com ", "operator", hashed, now))
-    assert (await service.authenticate(database, "op@example.COM", PASSWORD, now)).id == made.id
+    made = await database.write(lambda tx: users.add(tx, "Op@Example.com ", "operator", hashed, now))
+    assert (await users.authenticate(database, "op@example.COM", PASSWORD, now)).id == made.id
     refusals = []
     for email, password in (("op@example.com", "wrong"), ("nobody@example.com", PASSWORD)):
         with pytest.raises(LoginFailed) as caught:
-            await service.authenticate(database, email, password, now)
+            await users.authenticate(database, email, password, now)
         refusals.append(caught.value.message)
     assert len(set(refusals)) == 1
-    await database.write(lambda tx: users.change(tx, made.id, disabled=True))
+    await database.write(lambda tx: user_store.change(tx, made.id, disabled=True))
     with pytest.raises(LoginFailed):
-        await service.authenticate(database, "op@example.com", PASSWORD, now)
+        await users.authenticate(database, "op@example.com", PASSWORD, now)
 
 
 @pytest.mark.parametrize("email", ["", "nobody", "@example.com", "a@", "a b@example.com", "x" * 250 + "@example.com"])
 def test_what_is_no_address_is_refused(database: Database, now: datetime, email: str) -> None:
     with pytest.raises(ValidationFailed):
-        database.write_now(lambda tx: service.add(tx, email, "viewer", "x", now))
+        database.write_now(lambda tx: users.add(tx, email, "viewer", "x", now))
 
 
 def test_wrong_roles_short_passwords_and_doubles_are_refused(database: Database, now: datetime) -> None:
     with pytest.raises(ValidationFailed, match="choose one of"):
-        database.write_now(lambda tx: service.add(tx, "a@example.com", "root", "x", now))
+        database.write_now(lambda tx: users.add(tx, "a@example.com", "root", "x", now))
     with pytest.raises(ValidationFailed, match="at least 10"):
-        service.hash_password("short")
-    database.write_now(lambda tx: service.add(tx, "a@example.com", "viewer", "x", now))
+        users.hash_password("short")
+    database.write_now(lambda tx: users.add(tx, "a@example.com", "viewer", "x", now))
     with pytest.raises(Conflict):
-        database.write_now(lambda tx: service.add(tx, "A@example.com", "viewer", "x", now))
+        database.write_now(lambda tx: users.add(tx, "A@example.com", "viewer", "x", now))
 
 
 def test_an_admin_of_the_installation_reaches_every_team(database: Database, now: datetime) -> None:
-    admin = database.write_now(lambda tx: as_person(tx, service.add(tx, "a@example.com", "admin", "x", now)))
-    admin.require(teams.DEFAULT, "admin")
-    assert set(admin.teams) == {teams.DEFAULT}
+    admin = database.write_now(lambda tx: as_person(tx, users.add(tx, "a@example.com", "admin", "x", now)))
+    admin.require(team_store.DEFAULT, "admin")
+    assert set(admin.teams) == {team_store.DEFAULT}
 
 
 def test_who_does_not_exist_costs_as_much_as_who_does() -> None:
     """The hash that is checked for nobody is a real one with the usual cost, and no password fits it."""
-    assert extract_parameters(service._NOBODY) == extract_parameters(service.hash_password("long enough"))
+    assert extract_parameters(users._NOBODY) == extract_parameters(users.hash_password("long enough"))
     with pytest.raises(VerifyMismatchError):  # not InvalidHashError, which would come at once
-        PasswordHasher().verify(service._NOBODY, "long enough")
+        PasswordHasher().verify(users._NOBODY, "long enough")

@@ -4,8 +4,8 @@ from datetime import datetime
 
 from nanny_ops.control.activity import order_history
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PatchRequest
 from tests.unit.control.batch_site import PERSON, build
@@ -15,8 +15,8 @@ def add_ended(
     database: Database, at: datetime, status: str, mode: str = "apply", vmid: int = 100, **fields: str
 ) -> None:
     def write(tx: Tx) -> None:
-        placed, _ = order.place(tx, PERSON, "patch", PatchRequest(agent_id="a1", vmid=vmid, mode=mode), "", at)
-        operations.change(tx, placed.id, status=status, finished_at=micros(at), **fields)
+        placed, _ = order_service.place(tx, PERSON, "patch", PatchRequest(agent_id="a1", vmid=vmid, mode=mode), "", at)
+        order_store.change(tx, placed.id, status=status, finished_at=micros(at), **fields)
 
     database.write_now(write)
 

@@ -8,16 +8,15 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.activity.watch import PAST_END, Message, Noun, Reader
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import leases, lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching import result as results
+from nanny_ops.control.patching import result
 from nanny_ops.control.patching.result import OutputSize
-from nanny_ops.control.patching.store import batch_store as patch_batch
+from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import micros
@@ -27,9 +26,9 @@ from nanny_ops.protocol.patch_report import PatchReport, Step
 from tests.unit.control import batch_site
 from tests.unit.control.orders.test_lifecycle import order
 
-AGENT = HostAgent("a1", teams.DEFAULT, "pve1")
-OPERATOR = Person("user-2", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
-VIEWER = Person("user-3", "v@example.com", "v", False, {teams.DEFAULT: "viewer"})
+AGENT = HostAgent("a1", team_store.DEFAULT, "pve1")
+OPERATOR = Person("user-2", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
+VIEWER = Person("user-3", "v@example.com", "v", False, {team_store.DEFAULT: "viewer"})
 PREFLIGHT, SCRIPT, PROBE = Step(name="preflight"), Step(name="script", outcome="failed"), Step(name="probe")
 
 
@@ -40,21 +39,21 @@ class Site:
         self.database, self.outputs, self.now = database, Outputs(directory), now
         batch_site.build(database, now)
 
-    def place(self, name: str = "patch-1", **more: Any) -> Operation:
+    def place(self, name: str = "patch-1", **more: Any) -> StoredOrder:
         made = replace(order(self.now, name, AGENT), **more)
-        return self.database.write_now(lambda tx: operations.create(tx, made))
+        return self.database.write_now(lambda tx: lifecycle.create(tx, made))
 
     def begin(self, name: str) -> None:
         ack = Ack(state="running", claim="c")
-        self.database.write_now(lambda tx: lease.acknowledge(tx, AGENT, name, ack, self.now))
+        self.database.write_now(lambda tx: leases.acknowledge(tx, AGENT, name, ack, self.now))
 
     def step(self, name: str, *steps: Step) -> None:
-        self.database.write_now(lambda tx: results.report_steps(tx, AGENT, name, steps, self.now))
+        self.database.write_now(lambda tx: result.report_steps(tx, AGENT, name, steps, self.now))
 
     def print(self, name: str, offset: int, text: bytes) -> None:
         self.outputs.append(name, "stdout", offset, text)
         size = self.outputs.stable_size(name, "stdout")
-        self.database.write_now(lambda tx: results.report_output(tx, AGENT, name, "stdout", size, self.now))
+        self.database.write_now(lambda tx: result.report_output(tx, AGENT, name, "stdout", size, self.now))
 
     def deliver(self, name: str, stdout: bytes, **more: Any) -> None:
         told = ResultMetadata(operation_id=name, claim="c", **{"success": True, "exit_code": 0, **more})
@@ -63,7 +62,7 @@ class Site:
         incoming.write("stderr", b"")
         receipt, earlier = incoming.keep(b"m"), self.outputs.sizes(name)
         sizes = {key: OutputSize(size, earlier[key]) for key, size in self.outputs.sizes(name, receipt).items()}
-        self.database.write_now(lambda tx: results.ingest(tx, AGENT, name, told, receipt, self.now, outputs=sizes))
+        self.database.write_now(lambda tx: result.ingest(tx, AGENT, name, told, receipt, self.now, outputs=sizes))
         self.outputs.settle(name)
 
     def reader(self, name: str = "patch-1", noun: Noun = "patch", position: int = 0) -> Reader:
@@ -89,7 +88,7 @@ def words(messages: list[Message]) -> list[str]:
 async def test_each_change_is_read_once(site: Site) -> None:
     placed, reader = site.place(), site.reader()
     assert [words(await read(reader)) for _ in range(2)] == [["pending"], []]
-    site.database.write_now(lambda tx: operations.change(tx, placed, reason="It waits."))
+    site.database.write_now(lambda tx: lifecycle.change(tx, placed, reason="It waits."))
     assert words(await read(reader)) == ["pending It waits."]
     site.begin(placed.id)
     site.step(placed.id, replace(PREFLIGHT, outcome="running"))
@@ -130,7 +129,7 @@ async def test_a_late_result_follows_what_was_believed(site: Site) -> None:
     site.begin(placed.id)
     site.print(placed.id, 0, b"one\nGo on? [y/N] ")
     site.now += timedelta(hours=3)
-    (expired,) = site.database.write_now(lambda tx: operations.sweep(tx, site.now))
+    (expired,) = site.database.write_now(lambda tx: lifecycle.sweep(tx, site.now))
     reader = site.reader()
     before = words(await read(reader))
     assert before[1:4] == ["running", "0 one\n", "4 Go on? [y/N] "]
@@ -141,8 +140,8 @@ async def test_a_late_result_follows_what_was_believed(site: Site) -> None:
 
 
 async def test_a_batch_has_one_position_for_all_its_orders(site: Site) -> None:
-    batch = Batch("batch-1", teams.DEFAULT, {}, [], 2, "user-1", micros(site.now))
-    site.database.write_now(lambda tx: patch_batch.add(tx, batch))
+    batch = Batch("batch-1", team_store.DEFAULT, {}, [], 2, "user-1", micros(site.now))
+    site.database.write_now(lambda tx: batch_store.add(tx, batch))
     for name, target in (("patch-1", "lxc:100"), ("patch-2", "lxc:102")):
         site.place(name, batch_id=batch.id, target=target, vmid=int(target[4:]))
     reader = site.reader(batch.id, "batch")

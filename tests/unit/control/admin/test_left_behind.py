@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.accounts import team, user
 from nanny_ops.client import Client
-from nanny_ops.control.accounts import users as people
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.store import team_store
 from tests.unit.control.app_fixtures import EMAIL, fleet
 from tests.unit.control.console_fixtures import sign_in_as, submit
 
@@ -29,7 +29,7 @@ class Leaver:
         fleet.post("/api/windows", json={"name": "night", "cron": "0 3 * * *", "duration_seconds": 3600})
         schedule = {"name": "nightly", "window": "night", "select": {"vmids": [100]}, "policy": {"mode": "dry-run"}}
         assert fleet.post("/api/schedules", json=schedule).status_code == 201
-        root = control.database.write_now(lambda tx: people.add(tx, "root@example.com", "admin", "!", control.clock()))
+        root = control.database.write_now(lambda tx: users.add(tx, "root@example.com", "admin", "!", control.clock()))
         self.token = control.sessions.keyring.access_token(root.id, "user", control.clock())
         self.admin = TestClient(fleet.app, headers={"Authorization": f"Bearer {self.token}"})
 
@@ -56,7 +56,7 @@ def leaver(fleet: TestClient) -> Leaver:
         ("PATCH", "/api/users/{}", {"disabled": True}),
         ("PATCH", "/api/users/{}", {"role": "viewer"}),
         ("DELETE", "/api/users/{}", None),
-        ("DELETE", f"/api/teams/{teams.DEFAULT}/members/{{}}", None),
+        ("DELETE", f"/api/teams/{team_store.DEFAULT}/members/{{}}", None),
     ],
 )
 def test_it_is_named_and_ended_on_request(leaver: Leaver, method: str, path: str, body: Any, ends: bool) -> None:

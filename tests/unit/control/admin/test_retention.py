@@ -8,23 +8,21 @@ from typing import Any
 import pytest
 from sqlalchemy import insert
 
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.admin import retention
-from nanny_ops.control.admin.store import retention_store as store
+from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.agents import enrollment
-from nanny_ops.control.agents.store import enrollment_store as codes
+from nanny_ops.control.agents.store import enrollment_store
 from nanny_ops.control.db.database import DELETE_BATCH, Database, Tx
 from nanny_ops.control.db.tables.core import events as event_table
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import package
-from nanny_ops.control.patching.store import batch_store as batches
-from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.patching.store import batch_store, patch_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.enrollment import DeviceAuthStart
@@ -38,28 +36,30 @@ def test_old_events_codes_and_tokens_are_dropped(database: Database, now: dateti
     def fill(tx: Tx) -> str:
         for age in (0, 31):
             at = micros(now - timedelta(days=age))
-            events.log(tx, team_id=teams.DEFAULT, topic="t", subject="s", kind="create", payload={"age": age}, at=at)
-            users.revoke_token(tx, f"jti-{age}", at + 1)
+            event_store.log(
+                tx, team_id=team_store.DEFAULT, topic="t", subject="s", kind="create", payload={"age": age}, at=at
+            )
+            user_store.revoke_token(tx, f"jti-{age}", at + 1)
         return enrollment.start(tx, DeviceAuthStart(), "192.0.2.1", "", now - timedelta(days=2)).user_code
 
     old_code = database.write_now(fill)
     database.write_now(lambda tx: retention.delete_old(tx, Settings(), now))
-    kept = database.read_now(lambda tx: [event.payload["age"] for event in events.after(tx, 0, 10)])
+    kept = database.read_now(lambda tx: [event.payload["age"] for event in event_store.after(tx, 0, 10)])
     assert kept == [0]
-    assert database.read_now(lambda tx: codes.code_by_user(tx, old_code)) is None
-    assert database.read_now(lambda tx: users.is_revoked(tx, "jti-0"))
-    assert not database.read_now(lambda tx: users.is_revoked(tx, "jti-31"))
+    assert database.read_now(lambda tx: enrollment_store.code_by_user(tx, old_code)) is None
+    assert database.read_now(lambda tx: user_store.is_revoked(tx, "jti-0"))
+    assert not database.read_now(lambda tx: user_store.is_revoked(tx, "jti-31"))
 
 
 def test_a_mountain_of_old_rows_goes_in_steps(database: Database, now: datetime) -> None:
     old, young = micros(now - timedelta(days=40)), micros(now)
-    row = {"team_id": teams.DEFAULT, "topic": "t", "subject": "s", "kind": "k", "payload": {}}
+    row = {"team_id": team_store.DEFAULT, "topic": "t", "subject": "s", "kind": "k", "payload": {}}
     due = DELETE_BATCH + 10
     rows = [{**row, "at": old + number} for number in range(due)] + [{**row, "at": young}]
     database.write_now(lambda tx: tx.connection.execute(insert(event_table), rows))
     more = [database.write_now(lambda tx: retention.delete_old(tx, Settings(), now)) for _ in range(2)]
     assert more == [True, False]
-    assert [event.at for event in database.read_now(lambda tx: events.after(tx, 0, 10))] == [young]
+    assert [event.at for event in database.read_now(lambda tx: event_store.after(tx, 0, 10))] == [young]
 
 
 ASKED: dict[str, Any] = {
@@ -78,15 +78,15 @@ class Attic:
     def add(self, key: str, days: float, *, status: str = "completed", **more: Any) -> Path:
         """Write a patch that ended some days ago, its package and its report; return the file of what it printed."""
         at = micros(self.now - timedelta(days=days))
-        row = Operation(
-            key, teams.DEFAULT, "a1", "patch", status, "lxc:100", ASKED, "user-1", at, at, at,
+        row = StoredOrder(
+            key, team_store.DEFAULT, "a1", "patch", status, "lxc:100", ASKED, "user-1", at, at, at,
             finished_at=at if Status(status) in ENDED else None, result={"receipt": "r"}, **more,
         )  # fmt: skip
 
         def write(tx: Tx) -> None:
-            operations.add(tx, row)
-            patches.add_changes(tx, row, [PackageChange(name="vim")])
-            patches.add_report(tx, row, {})
+            order_store.add(tx, row)
+            patch_store.add_changes(tx, row, [PackageChange(name="vim")])
+            patch_store.add_report(tx, row, {})
 
         self.database.write_now(write)
         file = self.outputs._root / key / "r" / "stdout"
@@ -106,7 +106,7 @@ class Attic:
 
     def left(self) -> set[str]:
         """Return which operations are there."""
-        found = self.database.read_now(lambda tx: operations.page(tx, "patch", [teams.DEFAULT], 99, 0))[0]
+        found = self.database.read_now(lambda tx: order_store.page(tx, "patch", [team_store.DEFAULT], 99, 0))[0]
         return {one.id for one in found}
 
 
@@ -124,7 +124,7 @@ def test_outputs_go_before_their_operations_and_nothing_of_what_is_open(attic: A
     assert attic.left() == {"p1", "p2", "p3"}
     assert [file.exists() for file in (young, old, running, ancient)] == [True, False, True, False]
     assert not ancient.parent.parent.exists()
-    shown = attic.database.read_now(lambda tx: patch.to_response(_found(tx, "p2")))
+    shown = attic.database.read_now(lambda tx: patch_kind.to_response(_found(tx, "p2")))
     assert shown.outputs_dropped_at == stamp(attic.now)
     assert attic.prune() == (0, 0, 0)
 
@@ -136,12 +136,15 @@ def test_an_operation_to_which_something_refers_stays(attic: Attic) -> None:
 
     def refer(tx: Tx) -> None:
         package.remember(tx, replace(_found(tx, "seen"), target="host"), change, attic.now)
-        upkeep.put(tx, upkeep.Upkeep(scope="c1", target="lxc:100", team_id=teams.DEFAULT, operation_id="looked"))
+        patch_status_store.put(
+            tx,
+            patch_status_store.Upkeep(scope="c1", target="lxc:100", team_id=team_store.DEFAULT, operation_id="looked"),
+        )
 
     attic.database.write_now(refer)
     assert attic.prune()[1] == 1
     assert attic.left() == {"seen", "looked", "held"}
-    columns = {f"{one.table.name}.{one.name}" for one in store._references()}
+    columns = {f"{one.table.name}.{one.name}" for one in retention_store._references()}
     assert {"packages.operation_id", "upkeep.operation_id", "snapshots.operation_id", "snapshots.removed_by"} <= columns
     assert not columns & {"package_changes.operation_id", "patch_reports.operation_id"}
 
@@ -150,20 +153,20 @@ def test_a_batch_goes_as_a_whole(attic: Attic) -> None:
     def write(tx: Tx) -> None:
         for key, days in (("whole", 800), ("partly", 800), ("empty", 10)):
             at = micros(attic.now - timedelta(days=days))
-            batches.add(tx, batches.Batch(key, teams.DEFAULT, {}, [], 2, "user-1", at))
+            batch_store.add(tx, batch_store.Batch(key, team_store.DEFAULT, {}, [], 2, "user-1", at))
 
     attic.database.write_now(write)
     for key, batch, days in (("a", "whole", 800), ("b", "whole", 799), ("c", "partly", 800), ("d", "partly", 5)):
         attic.add(key, days, batch_id=batch)
     assert attic.prune() == (3, 2, 1)
     assert attic.left() == {"c", "d"}
-    assert attic.database.read_now(lambda tx: {one.id for one in batches.page(tx, [teams.DEFAULT], 9, 0)[0]}) == {
+    assert attic.database.read_now(lambda tx: {one.id for one in batch_store.page(tx, [team_store.DEFAULT], 9, 0)[0]}) == {
         "partly", "empty",
     }  # fmt: skip
 
 
-def _found(tx: Tx, key: str) -> Operation:
-    found = operations.find(tx, key)
+def _found(tx: Tx, key: str) -> StoredOrder:
+    found = order_store.find(tx, key)
     assert found is not None
     return found
 
@@ -173,7 +176,7 @@ def test_young_operations_are_not_read_to_find_the_old(attic: Attic) -> None:
     attic.add("old", 800)
     young = [replace(attic.database.read_now(lambda tx: _found(tx, "old")), id=f"young-{n}") for n in range(500)]
     ended = micros(attic.now)
-    attic.database.write_now(lambda tx: [operations.add(tx, replace(one, finished_at=ended)) for one in young])
+    attic.database.write_now(lambda tx: [order_store.add(tx, replace(one, finished_at=ended)) for one in young])
     before = ended - 1
-    assert attic.database.read_now(lambda tx: store.old(tx, before, ended, 100)) == ["old"]
-    assert cost_of(attic.database, lambda tx: store.old(tx, before, ended, 100)).steps < 500
+    assert attic.database.read_now(lambda tx: retention_store.old(tx, before, ended, 100)) == ["old"]
+    assert cost_of(attic.database, lambda tx: retention_store.old(tx, before, ended, 100)).steps < 500

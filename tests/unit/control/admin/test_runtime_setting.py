@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.control.accounts import account
 from nanny_ops.control.admin import runtime_setting
-from nanny_ops.control.admin.store import runtime_setting_store as store
+from nanny_ops.control.admin.store import runtime_setting_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -35,4 +35,4 @@ def test_one_refused_value_changes_nothing(database: Database, now: datetime) ->
     ):
         with pytest.raises((ValidationFailed, Conflict)):
             change(database, now, patch_node_limit=2, **wrong)
-    assert database.read_now(store.read) == {}
+    assert database.read_now(runtime_setting_store.read) == {}

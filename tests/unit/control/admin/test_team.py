@@ -8,15 +8,15 @@ import pytest
 
 from nanny_ops.control.accounts import account
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.accounts.store import team_store as store
-from nanny_ops.control.admin import team as service
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin import team as admin_team
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.fleet_events import Change, Place, emit, subject
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import proxmox
-from nanny_ops.control.fleet.store import proxmox_store as things
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.clock import micros
@@ -26,7 +26,7 @@ from nanny_ops.protocol.team import AgentMove, TeamRequest
 LAB = TeamRequest(name="lab")
 
 
-def agent(key: str, team_id: str = store.DEFAULT) -> Agent:
+def agent(key: str, team_id: str = team_store.DEFAULT) -> Agent:
     """Return an agent that says nothing of itself."""
     said: dict[str, Any] = dict.fromkeys(
         ("platform", "platform_family", "version", "primary_ip", "kernel_version", "os_type"), ""
@@ -36,38 +36,38 @@ def agent(key: str, team_id: str = store.DEFAULT) -> Agent:
 
 def test_what_was_told_of_an_agents_machine_goes_with_it(database: Database, now: datetime) -> None:
     def step(tx: Any) -> tuple[str, list[str]]:
-        store.ensure_default(tx, 0)
-        lab = service.add(tx, account.local(tx), LAB, now).id
+        team_store.ensure_default(tx, 0)
+        lab = admin_team.add(tx, account.local(tx), LAB, now).id
         for key in ("a", "b"):
-            agents.add(tx, agent(key))
+            agent_store.add(tx, agent(key))
             told = Change("node.resting", f"node/{key}", detail={"agent_id": key})
-            emit(tx, Place(store.DEFAULT, key, None, ""), [told], micros(now))
-        return lab, service.move(tx, account.local(tx), "a", AgentMove(team_id="lab"), now)
+            emit(tx, Place(team_store.DEFAULT, key, None, ""), [told], micros(now))
+        return lab, admin_team.move(tx, account.local(tx), "a", AgentMove(team_id="lab"), now)
 
     lab, moved = database.write_now(step)
     assert moved == ["a"]
-    for team_id, known in ((store.DEFAULT, "b"), (lab, "a")):
-        (there,), _ = database.read_now(lambda tx, team=team_id: agents.page(tx, [team], 9, 0))  # type: ignore[misc]
-        told = database.read_now(lambda tx, team=team_id: events.after(tx, 0, 9, subject=subject(team)))  # type: ignore[misc]
+    for team_id, known in ((team_store.DEFAULT, "b"), (lab, "a")):
+        (there,), _ = database.read_now(lambda tx, team=team_id: agent_store.page(tx, [team], 9, 0))  # type: ignore[misc]
+        told = database.read_now(lambda tx, team=team_id: event_store.after(tx, 0, 9, subject=subject(team)))  # type: ignore[misc]
         assert (there.id, [one.payload["record"]["object"] for one in told]) == (known, [f"node/{known}"])
 
 
 def test_a_cluster_that_both_teams_know_becomes_one(database: Database, now: datetime) -> None:
     report = ClusterReport(cluster_id="c", cluster_name="both", nodes=2, quorate=1, version=1)
 
-    def step(tx: Any) -> tuple[list[str], list[things.Cluster], list[str]]:
-        store.ensure_default(tx, 0)
-        lab = service.add(tx, account.local(tx), LAB, now).id
-        for key, team_id in (("a", store.DEFAULT), ("b", lab)):
-            agents.add(tx, agent(key, team_id))
+    def step(tx: Any) -> tuple[list[str], list[proxmox_store.Cluster], list[str]]:
+        team_store.ensure_default(tx, 0)
+        lab = admin_team.add(tx, account.local(tx), LAB, now).id
+        for key, team_id in (("a", team_store.DEFAULT), ("b", lab)):
+            agent_store.add(tx, agent(key, team_id))
             told = HostAgent(key, team_id, key)
             proxmox.ingest_cluster(tx, told, report, {}, now)
             proxmox.ingest_node(
                 tx, told, NodeReport(name=key, node_id=1, ip="", online=1, local=1, pve_version=""), {}, now
             )
-        moved = service.move(tx, account.local(tx), "a", AgentMove(team_id="lab"), now)
-        clusters = things.cluster_page(tx, [lab, store.DEFAULT], 9, 0)[0]
-        nodes = things.node_page(tx, [lab], 9, 0, cluster=clusters[0].id)[0]
+        moved = admin_team.move(tx, account.local(tx), "a", AgentMove(team_id="lab"), now)
+        clusters = proxmox_store.cluster_page(tx, [lab, team_store.DEFAULT], 9, 0)[0]
+        nodes = proxmox_store.node_page(tx, [lab], 9, 0, cluster=clusters[0].id)[0]
         return moved, clusters, [one.name for one in nodes]
 
     moved, clusters, nodes = database.write_now(step)
@@ -77,24 +77,24 @@ def test_a_cluster_that_both_teams_know_becomes_one(database: Database, now: dat
 def test_only_who_answers_for_the_installation_makes_and_removes(
     database: Database, now: datetime, tmp_path: Path
 ) -> None:
-    database.write_now(lambda tx: store.ensure_default(tx, 0))
-    program = Person("", "", "", False, {store.DEFAULT: "admin"}, scopes=["admin"])
+    database.write_now(lambda tx: team_store.ensure_default(tx, 0))
+    program = Person("", "", "", False, {team_store.DEFAULT: "admin"}, scopes=["admin"])
     with pytest.raises(Forbidden, match="one team"):
-        database.write_now(lambda tx: service.add(tx, program, LAB, now))
-    made = database.write_now(lambda tx: service.add(tx, account.local(tx), LAB, now))
+        database.write_now(lambda tx: admin_team.add(tx, program, LAB, now))
+    made = database.write_now(lambda tx: admin_team.add(tx, account.local(tx), LAB, now))
     with pytest.raises(NotFound):
-        database.read_now(lambda tx: service.visible(tx, program, "lab"))
-    database.write_now(lambda tx: agents.add(tx, agent("a", made.id)))
+        database.read_now(lambda tx: admin_team.visible(tx, program, "lab"))
+    database.write_now(lambda tx: agent_store.add(tx, agent("a", made.id)))
 
     def remove(purge: bool) -> None:
         outputs = Outputs(tmp_path)
-        database.write_now(lambda tx: service.remove(tx, account.local(tx), "lab", outputs, now, purge=purge))
+        database.write_now(lambda tx: admin_team.remove(tx, account.local(tx), "lab", outputs, now, purge=purge))
 
     for purge in (False, True):
         with pytest.raises(Conflict, match="1 agent"):
             remove(purge)
-    database.write_now(lambda tx: agents.change(tx, "a", status="revoked"))
+    database.write_now(lambda tx: agent_store.change(tx, "a", status="revoked"))
     with pytest.raises(Conflict, match="1 revoked agent"):
         remove(False)
     remove(True)
-    assert database.read_now(store.every) == [store.DEFAULT]
+    assert database.read_now(team_store.every) == [team_store.DEFAULT]

@@ -9,20 +9,19 @@ import pytest
 
 from nanny_ops.control.accounts.keyring import Keyring
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents import agent_service, enrollment
-from nanny_ops.control.agents import duplicate as service
+from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents.duplicate import CLONED, COPIED, REPLACED, Replacements
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import enrollment_store as enrollments
+from nanny_ops.control.agents.store import agent_store, enrollment_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.notifications.rule import severity
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.enrollment import AgentStatus, Refresh
 
-OPERATOR = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "operator"})
+OPERATOR = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "operator"})
 RING = Keyring(b"k" * 32)
 AGENT = "agent-1"
 HOUR = timedelta(hours=1)
@@ -30,20 +29,20 @@ HOUR = timedelta(hours=1)
 
 @pytest.fixture
 def enrolled(database: Database, now: datetime) -> Database:
-    row = agents.Agent(
-        AGENT, teams.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
+    row = agent_store.Agent(
+        AGENT, team_store.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
     )
-    family = enrollments.RefreshFamily("family-1", AGENT, teams.DEFAULT, 1, "salt", micros(now))
-    database.write_now(lambda tx: (agents.add(tx, row), enrollments.add_family(tx, family)))
+    family = enrollment_store.RefreshFamily("family-1", AGENT, team_store.DEFAULT, 1, "salt", micros(now))
+    database.write_now(lambda tx: (agent_store.add(tx, row), enrollment_store.add_family(tx, family)))
     return database
 
 
 def flag(database: Database, reason: str, at: datetime) -> None:
-    database.write_now(lambda tx: service.flag(tx, AGENT, reason, at))
+    database.write_now(lambda tx: duplicate_service.flag(tx, AGENT, reason, at))
 
 
 def shown(database: Database, at: datetime) -> AgentStatus:
-    agent = database.read_now(lambda tx: agents.find(tx, AGENT))
+    agent = database.read_now(lambda tx: agent_store.find(tx, AGENT))
     assert agent is not None
     doubled = database.read_now(lambda tx: agent_service.duplicated(tx, [agent], at))
     return agent_service.status(agent, at, doubled.get(AGENT))
@@ -80,9 +79,9 @@ def test_replaced_streams_count_for_an_hour_after_the_last(enrolled: Database, n
 def test_operators_are_told_once_per_time(enrolled: Database, now: datetime) -> None:
     for at in (now, now + HOUR / 2, now + 5 * HOUR, now + 5 * HOUR):
         flag(enrolled, REPLACED, at)
-    told = enrolled.read_now(lambda tx: events.after(tx, 0, 100, subject=AGENT))
+    told = enrolled.read_now(lambda tx: event_store.after(tx, 0, 100, subject=AGENT))
     assert [(one.topic, one.kind, one.team_id, one.at) for one in told] == [
-        ("agents", "duplicate_identity", teams.DEFAULT, micros(at)) for at in (now, now + 5 * HOUR)
+        ("agents", "duplicate_identity", team_store.DEFAULT, micros(at)) for at in (now, now + 5 * HOUR)
     ]
     record = {"agent_id": AGENT, "hostname": "pve1", "since": stamp(now), "reason": REPLACED}
     assert told[0].payload == {"action": "create", "record": record}
@@ -112,7 +111,7 @@ def test_a_copied_refresh_token_counts_until_it_is_revoked(enrolled: Database, n
     assert since(enrolled, now + 2 * HOUR) is None
     assert refresh(first).refusal is not None
     assert since(enrolled, now + timedelta(days=30)) == stamp(now)
-    assert len(enrolled.read_now(lambda tx: events.after(tx, 0, 100, subject=AGENT))) == 1
+    assert len(enrolled.read_now(lambda tx: event_store.after(tx, 0, 100, subject=AGENT))) == 1
 
 
 @pytest.mark.parametrize(
@@ -127,14 +126,16 @@ def test_only_processes_that_keep_returning_are_clones(now: datetime, processes:
 def test_a_clone_is_notified_and_counts_until_an_operator_confirms(enrolled: Database, now: datetime) -> None:
     flag(enrolled, CLONED, now)
     later = now + timedelta(days=30)
-    assert f"agent confirm {AGENT}" in enrolled.read_now(lambda tx: service.refusal(tx, teams.DEFAULT, AGENT, later))
-    for person in (replace(OPERATOR, roles={teams.DEFAULT: "viewer"}), replace(OPERATOR, scopes=["patch"])):
+    assert f"agent confirm {AGENT}" in enrolled.read_now(
+        lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, AGENT, later)
+    )
+    for person in (replace(OPERATOR, roles={team_store.DEFAULT: "viewer"}), replace(OPERATOR, scopes=["patch"])):
         with pytest.raises(Forbidden):
             enrolled.write_now(partial(agent_service.confirm, person=person, agent_id=AGENT, now=later))
     for _ in range(2):
         enrolled.write_now(lambda tx: agent_service.confirm(tx, OPERATOR, AGENT, later))
-    assert enrolled.read_now(lambda tx: service.refusal(tx, teams.DEFAULT, AGENT, later)) == ""
-    told = [one.payload["record"] for one in enrolled.read_now(lambda tx: events.after(tx, 0, 100))[1:]]
+    assert enrolled.read_now(lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, AGENT, later)) == ""
+    told = [one.payload["record"] for one in enrolled.read_now(lambda tx: event_store.after(tx, 0, 100))[1:]]
     assert [(one["kind"], severity(one)) for one in told] == [
         ("agent.duplicate", "failure"),
         ("agent.confirmed", "success"),

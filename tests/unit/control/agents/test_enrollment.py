@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.keyring import Keyring
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
-from nanny_ops.control.agents import enrollment as service
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents import enrollment
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.errors import (
     AccessDenied,
@@ -30,27 +30,27 @@ RING = Keyring(b"k" * 32)
 
 def person(database: Database, role: str, now: datetime) -> Person:
     def make(tx: Tx) -> Person:
-        return as_person(tx, people.add(tx, f"{role}@example.com", role, "x", now))
+        return as_person(tx, users.add(tx, f"{role}@example.com", role, "x", now))
 
     return database.write_now(make)
 
 
 def start(database: Database, now: datetime, **claims: Any) -> DeviceAuthStarted:
     asked = DeviceAuthStart(**claims)
-    return database.write_now(lambda tx: service.start(tx, asked, "192.0.2.1", "https://ops.example.com", now))
+    return database.write_now(lambda tx: enrollment.start(tx, asked, "192.0.2.1", "https://ops.example.com", now))
 
 
-def poll(database: Database, code: DeviceAuthStarted, now: datetime, **said: Any) -> service.Outcome:
+def poll(database: Database, code: DeviceAuthStarted, now: datetime, **said: Any) -> enrollment.Outcome:
     asked = Register(device_code=code.device_code, **said)
-    return database.write_now(lambda tx: service.register(tx, asked, "192.0.2.1", RING, now))
+    return database.write_now(lambda tx: enrollment.register(tx, asked, "192.0.2.1", RING, now))
 
 
 def decide(database: Database, who: Person, code: DeviceAuthStarted, now: datetime, *, allow: bool = True) -> None:
-    database.write_now(lambda tx: service.decide(tx, who, code.user_code, allow=allow, now=now))
+    database.write_now(lambda tx: enrollment.decide(tx, who, code.user_code, allow=allow, now=now))
 
 
-def refresh(database: Database, token: str, now: datetime) -> service.Outcome:
-    return database.write_now(lambda tx: service.refresh(tx, Refresh(refresh_token=token), RING, now))
+def refresh(database: Database, token: str, now: datetime) -> enrollment.Outcome:
+    return database.write_now(lambda tx: enrollment.refresh(tx, Refresh(refresh_token=token), RING, now))
 
 
 def enrolled(database: Database, now: datetime) -> Any:
@@ -112,7 +112,7 @@ def test_the_person_sees_the_claims_of_the_start_or_of_the_polling_agent(databas
     silent = start(database, now)
     poll(database, silent, now, hostname="pve7", all_ips=["192.0.2.7"])
     reader = Person("user-9", "o@example.com", "o", False, {"team-default": "operator"})
-    shown = database.read_now(lambda tx: service.describe(tx, reader, silent.user_code.lower(), now))
+    shown = database.read_now(lambda tx: enrollment.describe(tx, reader, silent.user_code.lower(), now))
     assert shown["claimed"]["hostname"] == "pve7"
     assert shown["peer"] == "192.0.2.1"
 
@@ -160,5 +160,5 @@ def test_a_token_unused_for_ninety_days_is_dead(database: Database, now: datetim
 
 def test_a_revoked_agent_cannot_refresh(database: Database, now: datetime) -> None:
     first = enrolled(database, now)
-    database.write_now(lambda tx: agents.change(tx, first.agent_id, status="revoked"))
+    database.write_now(lambda tx: agent_store.change(tx, first.agent_id, status="revoked"))
     assert isinstance(refresh(database, first.refresh_token, now).refusal, AgentRevoked)

@@ -7,17 +7,16 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents import metrics as service
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import metrics_store as store
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents import metrics as agent_metrics
+from nanny_ops.control.agents.store import agent_store, metrics_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import Forbidden, ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.metrics import SystemMetrics
 
-MINE = HostAgent("agent-1", teams.DEFAULT, "pve1")
+MINE = HostAgent("agent-1", team_store.DEFAULT, "pve1")
 
 
 @pytest.fixture
@@ -25,7 +24,7 @@ def enrolled(database: Database, now: datetime) -> Database:
     row = Agent(
         MINE.id, MINE.team_id, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active", micros(now)
     )
-    database.write_now(lambda tx: agents.add(tx, row))
+    database.write_now(lambda tx: agent_store.add(tx, row))
     return database
 
 
@@ -37,18 +36,20 @@ def reading(at: datetime, **fields: Any) -> SystemMetrics:
 
 
 def stored(database: Database) -> Agent:
-    found = database.read_now(lambda tx: agents.find(tx, MINE.id))
+    found = database.read_now(lambda tx: agent_store.find(tx, MINE.id))
     assert found is not None
     return found
 
 
 def kept(database: Database, **between: Any) -> list[bytes]:
-    stretch = service.between(between.get("since"), between.get("until"))
-    return [row.body for row in database.read_now(lambda tx: service.page(tx, stored(database), stretch, 50, 0))[0]]
+    stretch = agent_metrics.between(between.get("since"), between.get("until"))
+    return [
+        row.body for row in database.read_now(lambda tx: agent_metrics.page(tx, stored(database), stretch, 50, 0))[0]
+    ]
 
 
 async def test_the_same_instant_is_written_once(enrolled: Database, now: datetime) -> None:
-    readings = service.Readings()
+    readings = agent_metrics.Readings()
     for raw in (b"1", b"2"):
         await readings.ingest(enrolled, MINE, reading(now), raw, now)
     assert kept(enrolled) == [b"1"]
@@ -56,20 +57,20 @@ async def test_the_same_instant_is_written_once(enrolled: Database, now: datetim
 
 
 async def test_history_is_newest_first_and_has_ends(enrolled: Database, now: datetime) -> None:
-    readings = service.Readings()
+    readings = agent_metrics.Readings()
     for minute in range(4):
         at = now + timedelta(minutes=minute)
         await readings.ingest(enrolled, MINE, reading(at), str(minute).encode(), now + timedelta(minutes=5))
     assert kept(enrolled) == [b"3", b"2", b"1", b"0"]
     ends = {"since": stamp(now + timedelta(minutes=1)), "until": stamp(now + timedelta(minutes=3))}
     assert kept(enrolled, **ends) == [b"2", b"1"]
-    page, total = enrolled.read_now(lambda tx: service.page(tx, stored(enrolled), (None, None), 1, 2))
+    page, total = enrolled.read_now(lambda tx: agent_metrics.page(tx, stored(enrolled), (None, None), 1, 2))
     assert ([row.body for row in page], total) == ([b"1"], 4)
-    assert enrolled.read_now(lambda tx: store.page(tx, MINE.id, {"team-other"}, (None, None), 9, 0)) == ([], 0)
+    assert enrolled.read_now(lambda tx: metrics_store.page(tx, MINE.id, {"team-other"}, (None, None), 9, 0)) == ([], 0)
 
 
 async def test_what_the_agent_is_follows_its_readings(enrolled: Database, now: datetime) -> None:
-    readings = service.Readings()
+    readings = agent_metrics.Readings()
     await readings.ingest(
         enrolled, MINE, reading(now, version="2", kernel_version="6.9", all_ips=["192.0.2.7"]), b"", now
     )
@@ -79,26 +80,26 @@ async def test_what_the_agent_is_follows_its_readings(enrolled: Database, now: d
 
 
 async def test_an_unchanged_description_is_not_written_again(enrolled: Database, now: datetime) -> None:
-    readings, later = service.Readings(), now + timedelta(minutes=1)
+    readings, later = agent_metrics.Readings(), now + timedelta(minutes=1)
     await readings.ingest(enrolled, MINE, reading(now, version="2"), b"", now)
-    enrolled.write_now(lambda tx: agents.change(tx, MINE.id, version="written by hand"))
+    enrolled.write_now(lambda tx: agent_store.change(tx, MINE.id, version="written by hand"))
     await readings.ingest(enrolled, MINE, reading(later, version="2"), b"", later)
     assert stored(enrolled).version == "written by hand"
 
 
 async def test_a_nul_does_not_reach_a_column(enrolled: Database, now: datetime) -> None:
-    await service.Readings().ingest(enrolled, MINE, reading(now, version="2\0", kernel_version="7"), b"", now)
+    await agent_metrics.Readings().ingest(enrolled, MINE, reading(now, version="2\0", kernel_version="7"), b"", now)
     assert (stored(enrolled).version, stored(enrolled).kernel_version) == ("1", "7")
 
 
 async def test_another_agents_reading_is_refused(enrolled: Database, now: datetime) -> None:
     with pytest.raises(Forbidden):
-        await service.Readings().ingest(enrolled, replace(MINE, id="agent-2"), reading(now), b"", now)
+        await agent_metrics.Readings().ingest(enrolled, replace(MINE, id="agent-2"), reading(now), b"", now)
 
 
 @pytest.mark.parametrize(("ahead", "fine"), [(599, True), (601, False)])
 async def test_a_clock_may_run_ahead_a_little(enrolled: Database, now: datetime, ahead: int, fine: bool) -> None:
-    taking = service.Readings().ingest(enrolled, MINE, reading(now + timedelta(seconds=ahead)), b"", now)
+    taking = agent_metrics.Readings().ingest(enrolled, MINE, reading(now + timedelta(seconds=ahead)), b"", now)
     if fine:
         await taking
     else:
@@ -109,6 +110,6 @@ async def test_a_clock_may_run_ahead_a_little(enrolled: Database, now: datetime,
 
 async def test_an_instant_that_is_none_is_refused(enrolled: Database, now: datetime) -> None:
     with pytest.raises(ValidationFailed, match=r"^timestamp: "):
-        await service.Readings().ingest(enrolled, MINE, replace(reading(now), timestamp="yesterday"), b"", now)
+        await agent_metrics.Readings().ingest(enrolled, MINE, replace(reading(now), timestamp="yesterday"), b"", now)
     with pytest.raises(ValidationFailed, match=r"^since: "):
-        service.between("yesterday", None)
+        agent_metrics.between("yesterday", None)

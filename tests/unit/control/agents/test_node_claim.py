@@ -6,12 +6,14 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents import agent_service, duplicate, node_claim
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents import agent_service, node_claim
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet import inventory, proxmox, selection
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import inventory as fleet_inventory
+from nanny_ops.control.fleet import proxmox, selection
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.feature import QUESTIONS
@@ -32,14 +34,14 @@ class Node(Alone):
     def arrive(self, hostname: str = "pve1") -> None:
         self.now += timedelta(seconds=1)
         self.enrol_again()
-        self.database.write_now(lambda tx: agents.change(tx, NEW, hostname=hostname, features=[QUESTIONS]))
+        self.database.write_now(lambda tx: agent_store.change(tx, NEW, hostname=hostname, features=[QUESTIONS]))
 
     def hear(self, agent_id: str, after: float = 1, **fields: Any) -> None:
         self.now += timedelta(seconds=after)
         body = self.report("pve1", cluster=self.cluster, at=stamp(self.now), **fields)
-        agent, report = HostAgent(agent_id, teams.DEFAULT, "pve1"), REPORT.validate_python(body)
+        agent, report = HostAgent(agent_id, team_store.DEFAULT, "pve1"), REPORT.validate_python(body)
         self.database.write_now(
-            lambda tx: inventory.ingest(tx, agent, report, body, self.now, is_connected=lambda _: self.connected)
+            lambda tx: fleet_inventory.ingest(tx, agent, report, body, self.now, is_connected=lambda _: self.connected)
         )
 
     def sweep(self, after: float) -> None:
@@ -49,18 +51,18 @@ class Node(Alone):
     def runners(self) -> list[str]:
         """Return the agents that would get an order for the guest 101."""
         found = self.database.read_now(
-            lambda tx: selection.choose(tx, teams.DEFAULT, Select(vmids=[101]), Select(), start_stopped=False)
+            lambda tx: selection.choose(tx, team_store.DEFAULT, Select(vmids=[101]), Select(), start_stopped=False)
         )
         return sorted(target.agent.id for target in found.targets if target.agent)
 
     def flagged(self) -> list[str]:
         def refusal(key: str) -> str:
-            return self.database.read_now(lambda tx: duplicate.refusal(tx, teams.DEFAULT, key, self.now))
+            return self.database.read_now(lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, key, self.now))
 
         return list(filter(refusal, (OLD, NEW)))
 
     def logged(self, kind: str) -> list[Any]:
-        return [one for one in self.database.read_now(lambda tx: events.after(tx, 0, 1000)) if one.kind == kind]
+        return [one for one in self.database.read_now(lambda tx: event_store.after(tx, 0, 1000)) if one.kind == kind]
 
     def confirm(self) -> None:
         self.database.write_now(lambda tx: agent_service.confirm(tx, WHO, NEW, self.now))
@@ -103,7 +105,7 @@ def test_a_holder_that_returns_gets_everything_back(node: Node) -> None:
     node.hear(NEW, after=300)
     node.hear(NEW, after=300)
     assert (node.runners(), node.flagged()) == ([NEW], [])
-    node.database.write_now(lambda tx: agents.change(tx, OLD, last_seen=micros(node.now) + 1))  # by its metrics
+    node.database.write_now(lambda tx: agent_store.change(tx, OLD, last_seen=micros(node.now) + 1))  # by its metrics
     node.sweep(5)
     assert node.flagged() == [NEW]
     for agent_id in (OLD, NEW):
@@ -168,7 +170,7 @@ def test_reports_of_single_objects_are_no_way_around(database: Database, now: da
     node = Node(database, now)
     node.hear(OLD)
     node.arrive("elsewhere")
-    agent = HostAgent(NEW, teams.DEFAULT, "elsewhere")
+    agent = HostAgent(NEW, team_store.DEFAULT, "elsewhere")
     host = NodeReport(name="pve1", node_id=0, ip="192.0.2.1", online=1, local=1, pve_version="")
     body = {"certificates": [{"file": "pve-root-ca.pem", "fingerprint": "AA:BB"}]}
     database.write_now(lambda tx: proxmox.ingest_node(tx, agent, host, body, node.now))

@@ -6,13 +6,12 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents import policies as service
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import policy_store as store
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders import order_service as orders
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.clock import micros, stamp
@@ -22,26 +21,26 @@ from nanny_ops.protocol.policy import PolicyReport
 from nanny_ops.protocol.reboot import RebootRequest
 from nanny_ops.protocol.update import UpdateRequest
 
-PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
+PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
 
 
 @pytest.fixture
 def agent(database: Database, now: datetime) -> Agent:
     words = ("proxmox", "debian", "1", "", "6.8", "linux")
-    made = Agent("agent-1", teams.DEFAULT, "pve1", *words, [], "active", micros(now), features=[REBOOT])
-    database.write_now(lambda tx: agents.add(tx, made))
+    made = Agent("agent-1", team_store.DEFAULT, "pve1", *words, [], "active", micros(now), features=[REBOOT])
+    database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     return made
 
 
 async def tell(database: Database, at: datetime, **policy: Any) -> None:
-    row = service.row("agent-1", teams.DEFAULT, PolicyReport(file="/p.toml", **policy), at)
-    await database.append_all((store.insert_statement(on_sqlite=database.sqlite), row))
+    row = policies.row("agent-1", team_store.DEFAULT, PolicyReport(file="/p.toml", **policy), at)
+    await database.append_all((policy_store.insert_statement(on_sqlite=database.sqlite), row))
 
 
 def order(database: Database, now: datetime, mode: Any = "apply", vmid: str = "") -> str:
     request = PatchRequest(agent_id="agent-1", mode=mode, vmid=vmid)
-    return database.write_now(lambda tx: orders.place(tx, PERSON, "patch", request, "", now))[0].target
+    return database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", now))[0].target
 
 
 @pytest.mark.parametrize(
@@ -59,8 +58,8 @@ async def test_what_a_fresh_policy_forbids_is_not_placed(
     assert order(database, now) == "host"  # nothing was told yet
     await tell(database, now, **policy)
     with pytest.raises(Conflict, match=reason):
-        order(database, now + service.MAX_REPORT_AGE)
-    assert order(database, now + service.MAX_REPORT_AGE + timedelta(seconds=1)) == "host"
+        order(database, now + policies.MAX_REPORT_AGE)
+    assert order(database, now + policies.MAX_REPORT_AGE + timedelta(seconds=1)) == "host"
     await tell(database, now + timedelta(seconds=1))  # the owner has widened it
     assert order(database, now) == "host"
     assert agent.id == "agent-1"
@@ -78,23 +77,29 @@ async def test_what_it_allows_is_placed(database: Database, now: datetime) -> No
 async def test_reboots_and_updates_are_asked_about_too(database: Database, now: datetime) -> None:
     await tell(database, now, operations=["patch"])
     with pytest.raises(Conflict, match="the kind reboot"):
-        database.write_now(lambda tx: orders.place(tx, PERSON, "reboot", RebootRequest(agent_id="agent-1"), "", now))
+        database.write_now(
+            lambda tx: order_service.place(tx, PERSON, "reboot", RebootRequest(agent_id="agent-1"), "", now)
+        )
     with pytest.raises(Conflict, match="the kind update"):
-        database.write_now(lambda tx: orders.place(tx, PERSON, "update", UpdateRequest(agent_id="agent-1"), "", now))
+        database.write_now(
+            lambda tx: order_service.place(tx, PERSON, "update", UpdateRequest(agent_id="agent-1"), "", now)
+        )
     await tell(database, now, operations=["reboot", "update"])
     order, _ = database.write_now(
-        lambda tx: orders.place(tx, PERSON, "reboot", RebootRequest(agent_id="agent-1"), "", now)
+        lambda tx: order_service.place(tx, PERSON, "reboot", RebootRequest(agent_id="agent-1"), "", now)
     )
     assert order.vmid is None
     with pytest.raises(NotFound, match="release"):
-        database.write_now(lambda tx: orders.place(tx, PERSON, "update", UpdateRequest(agent_id="agent-1"), "", now))
+        database.write_now(
+            lambda tx: order_service.place(tx, PERSON, "update", UpdateRequest(agent_id="agent-1"), "", now)
+        )
 
 
 async def test_people_see_the_newest_word(database: Database, agent: Agent, now: datetime) -> None:
-    assert database.read_now(lambda tx: service.get_policy(tx, agent)) is None
+    assert database.read_now(lambda tx: policies.get_policy(tx, agent)) is None
     await tell(database, now, threshold=2)
     await tell(database, now - timedelta(minutes=1), threshold=1)  # one that was held up on its way
-    shown = database.read_now(lambda tx: service.get_policy(tx, agent))
+    shown = database.read_now(lambda tx: policies.get_policy(tx, agent))
     assert shown is not None
     assert (shown.threshold, shown.reported_at) == (2, stamp(now))
-    assert database.read_now(lambda tx: store.get_last(tx, agent.id, {"team-other"})) is None
+    assert database.read_now(lambda tx: policy_store.get_last(tx, agent.id, {"team-other"})) is None

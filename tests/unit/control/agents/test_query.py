@@ -3,7 +3,7 @@
 import pytest
 from sqlalchemy import select
 
-from nanny_ops.control.agents import query as agent_query
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.tables.core import events
 from tests.unit.control.maintenance.site import Nodes, nodes
 
@@ -11,7 +11,7 @@ __all__ = ["nodes"]
 
 
 def asked(nodes: Nodes) -> list[str]:
-    query = select(events.c.subject).where(events.c.topic == agent_query.TOPIC).order_by(events.c.seq)
+    query = select(events.c.subject).where(events.c.topic == query_service.TOPIC).order_by(events.c.seq)
     return list(nodes.database.read_now(lambda tx: tx.connection.execute(query).scalars().all()))
 
 

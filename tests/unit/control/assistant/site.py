@@ -8,23 +8,23 @@ from typing import Any
 import msgspec
 from sqlalchemy import update
 
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.assistant import registry, supervisor, supply
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.assistant import registry, supply
+from nanny_ops.control.assistant import supervisor as assistant_supervisor
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.run_state import Context, Memory, RunState
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.proxmox import guests, nodes, storages
-from nanny_ops.control.fleet import inventory, series, usage_summary
+from nanny_ops.control.fleet import inventory as fleet_inventory
+from nanny_ops.control.fleet import series, usage_summary
 from nanny_ops.control.fleet.rollup import DAY, SLOTS
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.fleet.store import usage_store as usage
-from nanny_ops.control.orders.store import order_store as orders
-from nanny_ops.control.patching.store import package_store as package
-from nanny_ops.control.scripts import scripts as script
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, usage_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.clock import micros, stamp
@@ -99,7 +99,7 @@ class Site:
         self.runs += 1
         state = RunState(question=question, memory=self.memory, **more)
         while state.next_step:
-            state = await supervisor.advance(self.context, state, self.emit)
+            state = await assistant_supervisor.advance(self.context, state, self.emit)
             state = msgspec.json.decode(msgspec.json.encode(state), type=RunState)
         self.memory = state.memory
         return state
@@ -108,10 +108,10 @@ class Site:
         return (await self.ask(question)).results.report.markdown
 
     def approve(self, action: Action) -> ActionOutcome:
-        return self.database.write_now(lambda tx: supervisor.execute_action(tx, self.context, action))
+        return self.database.write_now(lambda tx: assistant_supervisor.execute_action(tx, self.context, action))
 
-    def placed(self, kind: str) -> list[orders.Operation]:
-        return self.database.read_now(lambda tx: orders.page(tx, kind, [TEAM], 100, 0)[0])
+    def placed(self, kind: str) -> list[order_store.StoredOrder]:
+        return self.database.read_now(lambda tx: order_store.page(tx, kind, [TEAM], 100, 0)[0])
 
     def offer(self, name: str, type_: str, rate: float, pricing: dict[str, Any] | None = None, **sizes: Any) -> None:
         request = SupplyRequest(
@@ -136,31 +136,31 @@ class Site:
             rolled = series.Series([], values | ({"mem_max": values["mem"]} if "mem" in values else {}))
             summary = usage_summary.summarize(rolled) if summarized else None
             rows.append(
-                usage.Day(
+                usage_store.Day(
                     self.scope, key, micros(self.now) // DAY - days + day, TEAM, series.pack(rolled, "f"), summary
                 )
             )
-        self.database.write_now(lambda tx: usage.put_days(tx, rows))
+        self.database.write_now(lambda tx: usage_store.put_days(tx, rows))
 
     def record_week(self) -> None:
         """Let four guests have used all week what they use now."""
         for vmid, kind, _, cores, _, _, cpu, used in list(GUESTS.values())[:4]:
             self.record(f"{kind}/{vmid}", cpu=cpu, cpus=cores, mem=used * GIB)
 
-    def order(self, tx: Tx, key: str, name: str, **more: Any) -> orders.Operation:
+    def order(self, tx: Tx, key: str, name: str, **more: Any) -> order_store.StoredOrder:
         """Store an ended dry run of a host or guest."""
         vmid, kind, node = GUESTS.get(name, (None, "", name))[:3]
         at, target = micros(self.now), f"{kind}:{vmid}" if vmid else "host"
-        order = orders.Operation(
+        order = order_store.StoredOrder(
             key, TEAM, node, "patch", "completed", target, {"mode": "dry-run"}, "scan", at, at, at, "ok", vmid=vmid
         )
-        orders.add(tx, order := replace(order, **more))
+        order_store.add(tx, order := replace(order, **more))
         return order
 
     def report(self, tx: Tx, body: dict[str, Any], key: str = "") -> None:
         """Enrol an agent and take its report."""
         node, at = body["node"], micros(self.now)
-        agent = agents.Agent(
+        agent = agent_store.Agent(
             key or node,
             TEAM,
             node,
@@ -176,8 +176,10 @@ class Site:
             last_seen=at,
             features=list(ANNOUNCED),
         )
-        agents.add(tx, agent)
-        inventory.ingest(tx, HostAgent(agent.id, TEAM, node), msgspec.convert(body, InventoryReport), body, self.now)
+        agent_store.add(tx, agent)
+        fleet_inventory.ingest(
+            tx, HostAgent(agent.id, TEAM, node), msgspec.convert(body, InventoryReport), body, self.now
+        )
 
     def add_standalone(self) -> None:
         """Add the node solo, with a guest that has the name and VMID of web1."""
@@ -186,25 +188,30 @@ class Site:
         self.database.write_now(lambda tx: self.report(tx, body))
 
     def _fill(self, tx: Tx) -> None:
-        script.ship(tx, self.now)
-        user = people.add(tx, "asker@example.com", "operator", "no password", self.now)
+        scripts.ship(tx, self.now)
+        user = users.add(tx, "asker@example.com", "operator", "no password", self.now)
         self.person = Person(user.id, user.email, "", False, {TEAM: "operator"})
         for node in NODES:
             self.report(tx, _report(node, self.now))
-        self.scope, at = proxmox.cluster_of(tx, "pve1"), micros(self.now)
+        self.scope, at = proxmox_store.cluster_of(tx, "pve1"), micros(self.now)
         for table in (guests, nodes, storages):
             tx.connection.execute(update(table).values(created_at=micros(self.now - timedelta(days=100))))
         for name, pending in PENDING.items():
             order = self.order(tx, f"scan-{name}", name)
             place = (order.agent_id, order.target)
-            package.remember(
+            package_store.remember(
                 tx,
-                [package.Package(*place, key, TEAM, "1.0", "1.1", fix, order.id, at) for key, fix in pending.items()],
+                [
+                    package_store.Package(*place, key, TEAM, "1.0", "1.1", fix, order.id, at)
+                    for key, fix in pending.items()
+                ],
             )
             system = {"id": "debian", "version": "10" if name == "wiki" else "13", "name": ""}
             body = {"reboot_required": name == "db1", "system": system}
             target = order.target if order.vmid else f"host:{name}"
-            upkeep.put(tx, upkeep.Upkeep(self.scope, target, TEAM, at, order.id, order.agent_id, at, "", body))
+            patch_status_store.put(
+                tx, patch_status_store.Upkeep(self.scope, target, TEAM, at, order.id, order.agent_id, at, "", body)
+            )
 
 
 def _guest(name: str, now: int) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from nanny_ops.control.assistant.call_arguments import MUTATING_TOOLS
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.run_state import RunState
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.assistant import ToolCall
 from nanny_ops.protocol.window import WindowRequest
 from tests.house.tree import ROOT
@@ -132,7 +132,7 @@ async def test_a_refusal_has_the_words_and_the_nearest_command(
 
 def test_the_requests_in_the_docs_are_accepted(site: Site) -> None:
     night = WindowRequest(name="night", cron="0 5 * * *", duration_seconds=7200)
-    site.database.write_now(lambda tx: window.create(tx, site.person, night, site.now))
+    site.database.write_now(lambda tx: window_service.create(tx, site.person, night, site.now))
     section = (ROOT / "docs" / "assistant-reference.md").read_text().partition("## Requests")[2].partition("\n## ")[0]
     examples = re.findall("`([^`]+)`", "".join(re.findall(r"(?m)^\|.*", section)))
     assert len(examples) > 15

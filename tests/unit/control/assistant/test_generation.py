@@ -6,8 +6,8 @@ from typing import Any
 from nanny_ops.control.assistant.generation import perform
 from nanny_ops.control.documents import generation
 from nanny_ops.control.documents.store.generation_store import relative_path
-from nanny_ops.control.orders import jobs as job
-from nanny_ops.control.orders.store import order_store as operation
+from nanny_ops.control.orders import jobs
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.generation import ContentParameters, ContentRequest
 from tests.unit.control.assistant.site import TEAM, Site
 
@@ -15,7 +15,7 @@ from tests.unit.control.assistant.site import TEAM, Site
 async def write(site: Site, kind: Any, topic: str, **parameters: Any) -> str:
     request = ContentRequest(topic=topic, content_type=kind, parameters=ContentParameters(**parameters))
     order = site.database.write_now(lambda tx: generation.start_content(tx, site.person, request, site.now))
-    await perform(job.Job(order, site.database, site.settings, lambda: site.now))
+    await perform(jobs.Job(order, site.database, site.settings, lambda: site.now))
     return (site.settings.data_dir / relative_path(order)).read_text()
 
 
@@ -30,8 +30,8 @@ async def test_scope_style_and_topic_shape_a_document(site: Site) -> None:
 async def test_runbooks_and_postmortems_quote_their_sources(site: Site) -> None:
     assert "## Inodes exhausted" in await write(site, "runbook", "out of inodes", length="brief")
     assert "No investigation matches" in await write(site, "postmortem", "mail outage")
-    order = job.build("investigation", TEAM, site.person.id, {"issue": "Mail is late"}, site.now)
+    order = jobs.build("investigation", TEAM, site.person.id, {"issue": "Mail is late"}, site.now)
     order = replace(order, status="completed", result={"resolution": "The spool was full."})
-    site.database.write_now(lambda tx: operation.add(tx, order))
+    site.database.write_now(lambda tx: order_store.add(tx, order))
     for topic in ("mail outage", order.id):
         assert "The spool was full." in await write(site, "postmortem", topic)

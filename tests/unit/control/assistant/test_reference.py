@@ -3,7 +3,7 @@
 import pytest
 
 from nanny_ops.control.assistant.reference import resolve
-from nanny_ops.control.documents import reference
+from nanny_ops.control.documents import reference as document_reference
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.reference import ReferenceRequest
 from tests.unit.control.assistant.site import Site
@@ -15,13 +15,13 @@ def contents(site: Site, text: str, *names: str) -> dict[str, str]:
 
 
 def test_built_in_references_show_their_tools(known: Site) -> None:
-    for name, (tool, _) in reference.COMPUTED.items():
+    for name, (tool, _) in document_reference.COMPUTED.items():
         assert known.call(tool).summary[:20] in contents(known, "", name)[f"@{name}"]
 
 
 def test_only_references_in_a_text_are_resolved(site: Site) -> None:
     request = ReferenceRequest(title="Racks", type="article", description="Row B")
-    site.database.write_now(lambda tx: reference.create(tx, site.person, request, site.now))
+    site.database.write_now(lambda tx: document_reference.create(tx, site.person, request, site.now))
     found = contents(site, "Ask root@fleet_health @daily about @guest:101, @node:pve2 (@racks).", "@racks")
     assert list(found) == ["@racks", "@guest:101", "@node:pve2"]
     assert [word in text for word, text in zip(("Row B", "web1", "pve2"), found.values(), strict=True)] == [True] * 3

@@ -8,12 +8,12 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
 from nanny_ops.control.chat import turn
-from nanny_ops.control.chat.store import run_store as runs
+from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.chat.store.run_store import Run
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.orders import jobs as job
-from nanny_ops.control.orders.store import job_store as jobs
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import jobs
+from nanny_ops.control.orders.store import job_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.assistant import Action
 from tests.unit.control.batch_site import PERSON
@@ -33,9 +33,9 @@ def place(database: Database, person: Person = PERSON, now: datetime = NOW, **fi
     return database.write_now(lambda tx: turn.place(tx, person, question, [], SETTINGS, now))
 
 
-def claim(tx: Tx, run: Run, holder: str = "here") -> Operation:
+def claim(tx: Tx, run: Run, holder: str = "here") -> StoredOrder:
     """Start a run, or take it over."""
-    order = job.claim(tx, next(item for item in jobs.list_open(tx, ["run"]) if item.id == run.id), holder, NOW)
+    order = jobs.claim(tx, next(item for item in job_store.list_open(tx, ["run"]) if item.id == run.id), holder, NOW)
     assert order is not None
     return order
 
@@ -45,10 +45,10 @@ def answer(database: Database, run: Run, *actions: Action, content: str = "Fine.
 
     def write(tx: Tx) -> Run:
         plan = [asdict(action) for action in actions]
-        runs.change(
+        run_store.change(
             tx, run.id, answer={"content": content, "tools_used": [], "result": {}, "actions": plan, "memory": {}}
         )
-        job.finish(tx, claim(tx, run), {}, NOW)
-        return runs.get(tx, run.id)
+        jobs.finish(tx, claim(tx, run), {}, NOW)
+        return run_store.get(tx, run.id)
 
     return database.write_now(write)

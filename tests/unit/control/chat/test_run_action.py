@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from nanny_ops.control.chat import run_action
-from nanny_ops.control.chat.store import run_store as runs
+from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.chat.store.run_store import Run
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import Conflict
@@ -42,7 +42,7 @@ def test_a_decision_counts_wholly_or_not_at_all(database: Database, run: Run) ->
 
 def test_a_changed_action_is_not_the_approved_one(database: Database, run: Run) -> None:
     changed = [{**action, "arguments": {"vmid": 2}} for action in run.answer["actions"]]
-    database.write_now(lambda tx: runs.change(tx, run.id, answer={**run.answer, "actions": changed}))
+    database.write_now(lambda tx: run_store.change(tx, run.id, answer={**run.answer, "actions": changed}))
     with pytest.raises(Conflict, match="does not match"):
         approve(database, run, 1)
 

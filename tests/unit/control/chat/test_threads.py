@@ -6,11 +6,11 @@ from datetime import timedelta
 import pytest
 
 from nanny_ops.control.admin import retention
-from nanny_ops.control.admin.store import team_content_store as team_content
+from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.chat import threads
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.thread import ThreadRequest
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -25,7 +25,7 @@ def test_a_reader_needs_every_team_of_a_thread_that_still_exists(database: Datab
     with pytest.raises(Forbidden, match="no access"):
         database.read_now(lambda tx: threads.get(tx, PERSON, run.thread_id))
     assert database.read_now(lambda tx: (threads.newest(tx, PERSON), threads.of_chat(tx, PERSON, "c"))) == (None, None)
-    database.write_now(lambda tx: team_content.drop(tx, "team-b"))
+    database.write_now(lambda tx: team_content_store.drop(tx, "team-b"))
     assert database.read_now(lambda tx: threads.get(tx, PERSON, run.thread_id)).message_count == 2
 
 
@@ -40,7 +40,7 @@ def test_old_threads_and_those_of_removed_accounts_are_deleted(database: Databas
     answer(database, place(database, PERSON, later))
     kept = answer(database, place(database, person, later), content="a\0b")
     database.write_now(lambda tx: retention.delete_old(tx, SETTINGS, later))
-    assert [order.id for order in database.read_now(lambda tx: operations.page(tx, "run", [TEAM], 9, 0))[0]] == [
+    assert [order.id for order in database.read_now(lambda tx: order_store.page(tx, "run", [TEAM], 9, 0))[0]] == [
         kept.id
     ]
     [last] = database.read_now(lambda tx: threads.history(tx, person, kept.thread_id, 1))

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders.store import job_store as jobs
+from nanny_ops.control.orders.store import job_store
 from nanny_ops.errors import Conflict
 from tests.unit.control.chat.site import SETTINGS, place
 from tests.unit.control.conftest import NOW
@@ -13,7 +13,7 @@ from tests.unit.control.conftest import NOW
 
 def test_turns_keep_their_order_when_the_clock_is_set_back(database: Database) -> None:
     placed = [place(database, now=NOW - timedelta(hours=hours), chat_id="c").id for hours in range(3)]
-    assert [item.id for item in database.read_now(lambda tx: jobs.list_open(tx, ["run"]))] == placed
+    assert [item.id for item in database.read_now(lambda tx: job_store.list_open(tx, ["run"]))] == placed
 
 
 def test_a_full_chat_counts_the_answers_to_come_and_takes_only_new(database: Database) -> None:

@@ -11,8 +11,7 @@ from alembic.script import ScriptDirectory
 from sqlalchemy import Boolean, Float, Integer, LargeBinary, MetaData, Table, text
 from sqlalchemy.types import JSON
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import enrollment_store as enrollments
+from nanny_ops.control.agents.store import agent_store, enrollment_store
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
 from tests.unit.control.conftest import emptied
@@ -67,8 +66,8 @@ def test_a_filled_database_of_an_earlier_release_is_upgraded(tmp_path: Path, fir
     schema.upgrade(database)
     with database.engine.connect() as connection:
         assert schema.drift(connection) == []
-    kept = database.read_now(lambda tx: agents.find(tx, "agent-1"))
-    family = database.read_now(lambda tx: enrollments.family(tx, "f"))
+    kept = database.read_now(lambda tx: agent_store.find(tx, "agent-1"))
+    family = database.read_now(lambda tx: enrollment_store.family(tx, "f"))
     database.close()
     assert kept is not None
     assert (kept.tags, family is not None) == ([], True)

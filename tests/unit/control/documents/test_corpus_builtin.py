@@ -4,12 +4,12 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
-from nanny_ops.control.accounts.store import team_store as team
-from nanny_ops.control.admin.store import retention_store as retention
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.documents import corpus, corpus_builtin
-from nanny_ops.control.orders import jobs as job
-from nanny_ops.control.orders.store import order_store as operation
+from nanny_ops.control.orders import jobs
+from nanny_ops.control.orders.store import order_store
 from tests.unit.control.batch_site import TEAM
 
 #: Model-labelled: a question, and the title of the runbook that answers it.
@@ -53,13 +53,13 @@ async def test_the_right_runbook_is_among_the_first_three(database: Database, no
 async def test_an_incident_follows_its_investigation(database: Database, now: datetime) -> None:
     diagnosis = {"root_cause": "The spool is full.", "resolution_plan": "Prune it.", "confidence": "High"}
     for creator in ("schedule", "user-1"):
-        order = job.build("investigation", TEAM, creator, {"issue": f"Asked\nby {creator}"}, now)
+        order = jobs.build("investigation", TEAM, creator, {"issue": f"Asked\nby {creator}"}, now)
         order = replace(order, status="completed", result={"diagnosis": diagnosis})
-        await database.write(partial(operation.add, operation=order))
+        await database.write(partial(order_store.add, operation=order))
     assert await found(database, now, "incidents", "spool") == ["Asked by user-1"]
-    await database.write(lambda tx: team.add(tx, "team-b", "b", 0))
-    await database.write(lambda tx: operation.change(tx, order.id, team_id="team-b"))
+    await database.write(lambda tx: team_store.add(tx, "team-b", "b", 0))
+    await database.write(lambda tx: order_store.change(tx, order.id, team_id="team-b"))
     assert await found(database, now, "incidents", "spool", "team-b") == ["Asked by user-1"]
     assert await found(database, now, "incidents", "spool") == []
-    await database.write(lambda tx: retention.drop(tx, [order.id]))
+    await database.write(lambda tx: retention_store.drop(tx, [order.id]))
     assert await found(database, now, "incidents", "spool", "team-b") == []

@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.control.admin import retention
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.documents import generation, synthetic
-from nanny_ops.control.documents.store import generation_store as store
+from nanny_ops.control.documents.store import generation_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict
@@ -35,12 +35,12 @@ def test_deleting_a_job_frees_its_quota(database: Database, now: datetime) -> No
 
 def test_retention_deletes_the_file(database: Database, now: datetime, tmp_path: Path) -> None:
     order = database.write_now(lambda tx: generation.start_logs(tx, ADMIN, LogRequest(num_logs=1), now))
-    with store.create_file(tmp_path, order) as file:
+    with generation_store.create_file(tmp_path, order) as file:
         file.keep()
     database.write_now(lambda tx: generation.KIND.stop(tx, order, now))
     settings, later = Settings(data_dir=tmp_path, output_retention_days=1), now + timedelta(days=2)
     database.write_now(lambda tx: retention.delete_outputs(tx, Outputs(tmp_path), settings, later))
-    assert not (tmp_path / store.relative_path(order)).exists()
+    assert not (tmp_path / generation_store.relative_path(order)).exists()
 
 
 def test_a_seeded_period_repeats_and_lies_in_the_window(now: datetime) -> None:

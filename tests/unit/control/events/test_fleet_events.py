@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
 from tests.house.tree import ROOT
 from tests.unit.control.fleet.site import Site
 
@@ -56,7 +56,7 @@ def test_an_unlocked_guest_says_which_lock_is_gone(site: Site) -> None:
     for lock in ("backup", ""):
         site.guests[101].extra["lock"] = lock
         site.all_say()
-    found = site.database.read_now(lambda tx: events.after(tx, 0, 10))
+    found = site.database.read_now(lambda tx: event_store.after(tx, 0, 10))
     assert [(one.kind, one.payload["record"]["detail"]) for one in found] == [
         ("guest.locked", {"lock": "backup"}),
         ("guest.unlocked", {"lock": "backup"}),
@@ -66,12 +66,12 @@ def test_an_unlocked_guest_says_which_lock_is_gone(site: Site) -> None:
 def test_an_event_names_what_it_tells_of(site: Site) -> None:
     site.guests[201].extra["scsi0"] = "local:201/d.qcow2,size=20G"
     site.all_say()
-    [event] = site.database.read_now(lambda tx: events.after(tx, 0, 10))
+    [event] = site.database.read_now(lambda tx: event_store.after(tx, 0, 10))
     record = event.payload["record"]
     expected = {"object": "qemu/201", "name": "g201", "node": "pve2", "cluster_name": "lab", "kind": "guest.resized"}
     assert {key: record[key] for key in expected} == expected
     assert record["detail"] == {"scsi0": {"from": "10G", "to": "20G"}}
-    assert (event.topic, event.subject) == (change.TOPIC, change.subject(event.team_id))
+    assert (event.topic, event.subject) == (fleet_events.TOPIC, fleet_events.subject(event.team_id))
 
 
 def test_guests_come_and_go(site: Site) -> None:
@@ -114,7 +114,7 @@ def test_an_incomplete_list_of_nodes_loses_none(site: Site) -> None:
 
 
 def test_every_kind_is_described() -> None:
-    assert all(text and "." in kind for kind, text in change.KINDS.items())
+    assert all(text and "." in kind for kind, text in fleet_events.KINDS.items())
 
 
 def test_every_kind_is_in_the_documentation() -> None:
@@ -122,4 +122,4 @@ def test_every_kind_is_in_the_documentation() -> None:
         (ROOT / "docs" / "fleet-reference.md").read_text().partition("| events | details |")[2].partition("\n\n")[0]
     )
     first_cells = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
-    assert sorted(re.findall(r"`([\w.]+)`", " ".join(first_cells))) == sorted(change.KINDS)
+    assert sorted(re.findall(r"`([\w.]+)`", " ".join(first_cells))) == sorted(fleet_events.KINDS)

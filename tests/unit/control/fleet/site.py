@@ -8,17 +8,17 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet import inventory as service
-from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import inventory as fleet_inventory
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest, GuestFilter, Node
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.inventory import InventoryAnswer, InventoryReport
 
-TEAM = {teams.DEFAULT}
+TEAM = {team_store.DEFAULT}
 REPORT: TypeAdapter[InventoryReport] = TypeAdapter(InventoryReport)
 
 
@@ -59,12 +59,12 @@ class Site:
     def enrol(self, node: str) -> HostAgent:
         """Enrol the agent of a node."""
         agent_id = f"agent-{node}"
-        row = agents.Agent(
-            agent_id, teams.DEFAULT, node, "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
+        row = agent_store.Agent(
+            agent_id, team_store.DEFAULT, node, "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
             micros(self.now),
         )  # fmt: skip
-        self.database.write_now(lambda tx: agents.add(tx, row))
-        return HostAgent(agent_id, teams.DEFAULT, node)
+        self.database.write_now(lambda tx: agent_store.add(tx, row))
+        return HostAgent(agent_id, team_store.DEFAULT, node)
 
     def add(self, vmid: int, node: str, **fields: Any) -> Real:
         """Put a guest on a node."""
@@ -102,7 +102,9 @@ class Site:
         self.now += timedelta(minutes=1)
         whole = self.report(node, **how) if body is None else body
         parsed = REPORT.validate_python(whole)
-        return self.database.write_now(lambda tx: service.ingest(tx, self.agents[node], parsed, whole, self.now))
+        return self.database.write_now(
+            lambda tx: fleet_inventory.ingest(tx, self.agents[node], parsed, whole, self.now)
+        )
 
     def all_say(self) -> list[InventoryAnswer]:
         """Have the agent of each living node report once."""
@@ -112,16 +114,19 @@ class Site:
         """Return the guests that are known."""
         wanted = GuestFilter(gone=gone)
         return {
-            row.vmid: row for row in self.database.read_now(lambda tx: store.guest_page(tx, TEAM, 500, 0, wanted))[0]
+            row.vmid: row
+            for row in self.database.read_now(lambda tx: proxmox_store.guest_page(tx, TEAM, 500, 0, wanted))[0]
         }
 
     def stored_nodes(self) -> dict[str, Node]:
         """Return the nodes that are known."""
-        return {row.name: row for row in self.database.read_now(lambda tx: store.node_page(tx, TEAM, 500, 0))[0]}
+        return {
+            row.name: row for row in self.database.read_now(lambda tx: proxmox_store.node_page(tx, TEAM, 500, 0))[0]
+        }
 
     def events(self) -> list[tuple[str, str]]:
         """Return kind and object of all that was told, and forget it."""
-        found = self.database.read_now(lambda tx: events.after(tx, self._told, 1000))
+        found = self.database.read_now(lambda tx: event_store.after(tx, self._told, 1000))
         self._told = found[-1].seq if found else self._told
         return [(one.kind, one.payload["record"]["object"]) for one in found]
 

@@ -5,16 +5,14 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.fleet_events import Place
-from nanny_ops.control.fleet import snapshot as service
-from nanny_ops.control.fleet.store import fact_store as facts
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import snapshot_store as store
+from nanny_ops.control.fleet import snapshot
+from nanny_ops.control.fleet.store import fact_store, inventory_store, snapshot_store
 from nanny_ops.control.fleet.store.fact_store import Fact
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.feature import PRUNE
 from nanny_ops.protocol.guest import Snapshot as Listed
@@ -34,7 +32,7 @@ class Site:
         batch_site.build(database, now)
         self.database, self.now, self.count = database, now, 0
         for agent in ("a1", "a2"):
-            self.write(lambda tx, agent=agent: agents.change(tx, agent, features=[PRUNE]))
+            self.write(lambda tx, agent=agent: agent_store.change(tx, agent, features=[PRUNE]))
 
     def write(self, work: Any) -> Any:
         """Do something in a transaction."""
@@ -47,11 +45,11 @@ class Site:
         """End a patch of a guest, with a snapshot that it has just made unless told otherwise; return its id."""
         self.count += 1
         at, status = micros(self.now), status or ("completed" if outcome == "ok" else "failed")
-        done = Operation(
+        done = StoredOrder(
             f"patch-{self.count}", TEAM, agent, "patch", status, f"lxc:{vmid}", {"mode": "apply", **asked}, "u", at, at,
             at + 3600 * SECOND, outcome=outcome if status in ("completed", "failed") else None, vmid=vmid,
         )  # fmt: skip
-        self.write(lambda tx: operations.add(tx, done))
+        self.write(lambda tx: order_store.add(tx, done))
         if status in ("completed", "failed"):
             self.tell(done, told or self.report())
         return done.id
@@ -67,13 +65,13 @@ class Site:
         }
         return PatchReport(protection=Protection(**{**made, **more}))
 
-    def tell(self, operation: Operation, report: PatchReport | None) -> None:
+    def tell(self, operation: StoredOrder, report: PatchReport | None) -> None:
         """Take a report of an operation."""
-        self.write(lambda tx: service.remember(tx, operation, report, self.now))
+        self.write(lambda tx: snapshot.remember(tx, operation, report, self.now))
 
-    def operation(self, key: str) -> Operation:
+    def operation(self, key: str) -> StoredOrder:
         """Return an operation of any kind."""
-        found = self.database.read_now(lambda tx: operations.find(tx, key))
+        found = self.database.read_now(lambda tx: order_store.find(tx, key))
         assert found is not None
         return found
 
@@ -83,17 +81,17 @@ class Site:
         text = description(maker) + "\n" if maker else ""
         listed = {name: Listed(name=name, at=at // SECOND, description=text) for name in names}
         body = {"snapshots": [vars(one) for one in listed.values()]}
-        self.write(lambda tx: inventory.mark_guests(tx, [f"guest-{vmid}"], body=body, reported_by=agent))
+        self.write(lambda tx: inventory_store.mark_guests(tx, [f"guest-{vmid}"], body=body, reported_by=agent))
         line = Fact(agent, "guest.snapshots", "", TEAM, "c1", "ok", "api", "", "", at, at)
-        self.write(lambda tx: facts.put(tx, [line]))
-        read = service.Reading(vmid=vmid, kind="lxc", snapshots=listed, at=at)
+        self.write(lambda tx: fact_store.put(tx, [line]))
+        read = snapshot.Reading(vmid=vmid, kind="lxc", snapshots=listed, at=at)
         place = Place(TEAM, "c1", "c1", "lab")
-        self.write(lambda tx: service.reconcile(tx, place, agent, [read], micros(self.now)))
+        self.write(lambda tx: snapshot.reconcile(tx, place, agent, [read], micros(self.now)))
 
     def rows(self, who: Person = PERSON, states: Sequence[str] = (), **wanted: Any) -> list[SnapshotRow]:
         """Return what people see, the newest first."""
-        asked = store.Filter(states=states, **wanted)
-        return self.database.read_now(lambda tx: service.page(tx, who, asked, 100, 0, self.now))[0]
+        asked = snapshot_store.Filter(states=states, **wanted)
+        return self.database.read_now(lambda tx: snapshot.page(tx, who, asked, 100, 0, self.now))[0]
 
     def one(self, **wanted: Any) -> SnapshotRow:
         """Return the only one there is."""

@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import cluster
-from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Cluster
 from nanny_ops.protocol.proxmox import ClusterReport
@@ -25,7 +25,7 @@ def fleet(database: Database, now: datetime) -> Fleet:
 
 
 def clusters(database: Database) -> list[Cluster]:
-    return database.read_now(lambda tx: store.cluster_page(tx, TEAM, 10, 0))[0]
+    return database.read_now(lambda tx: proxmox_store.cluster_page(tx, TEAM, 10, 0))[0]
 
 
 def ids(database: Database) -> list[tuple[str, list[str]]]:

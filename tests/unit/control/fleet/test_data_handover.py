@@ -6,27 +6,25 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents import agent_service as people
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import data_handover
-from nanny_ops.control.fleet import patch_status as upkeep
+from nanny_ops.control.fleet import data_handover, patch_status
 from nanny_ops.control.fleet.data_handover import Machine
-from nanny_ops.control.fleet.store import proxmox_store as things
-from nanny_ops.control.fleet.store import task_store as tasks
+from nanny_ops.control.fleet.store import proxmox_store, task_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.task_store import Task
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.upkeep import UpkeepRow
 from tests.unit.control.fleet.site import TEAM, Site
 
-WHO = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "operator"})
+WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "operator"})
 SECOND = 1_000_000
 
 
@@ -43,11 +41,11 @@ class Alone(Site):
     def enrol_again(self, key: str = "agent-new") -> HostAgent:
         """Enrol the machine once more."""
         row = Agent(
-            key, teams.DEFAULT, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
+            key, team_store.DEFAULT, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
             micros(self.now),
         )  # fmt: skip
-        self.database.write_now(lambda tx: agents.add(tx, row))
-        return HostAgent(key, teams.DEFAULT, "pve1")
+        self.database.write_now(lambda tx: agent_store.add(tx, row))
+        return HostAgent(key, team_store.DEFAULT, "pve1")
 
     def tells(self, agent: HostAgent | None = None, *, whole: bool = True, **fields: Any) -> None:
         """Have the node's agent, or another one on it, report; not ``whole``: without unchanged bodies."""
@@ -66,13 +64,13 @@ class Alone(Site):
 
         def write(tx: Tx) -> None:
             for target in targets:
-                done = Operation(
-                    f"patch-{target}", teams.DEFAULT, agent_id, "patch", "completed", target, {"mode": "dry-run"},
+                done = StoredOrder(
+                    f"patch-{target}", team_store.DEFAULT, agent_id, "patch", "completed", target, {"mode": "dry-run"},
                     "user-1", at, at, at, outcome="ok",
                 )  # fmt: skip
-                operations.add(tx, done)
+                order_store.add(tx, done)
                 package.remember(tx, done, [change], self.now)
-                upkeep.remember(tx, done, None, self.now, is_complete=True)
+                patch_status.remember(tx, done, None, self.now, is_complete=True)
 
         self.database.write_now(write)
 
@@ -82,19 +80,23 @@ class Alone(Site):
 
     def upkeep(self) -> list[UpkeepRow]:
         """Return every target."""
-        return self.database.read_now(lambda tx: upkeep.page(tx, WHO, upkeep.TargetFilter(), 500, 0, self.now)[0])
+        return self.database.read_now(
+            lambda tx: patch_status.page(tx, WHO, patch_status.TargetFilter(), 500, 0, self.now)[0]
+        )
 
     def rows(self) -> list[Guest]:
         """Return every guest's row, those of one number too."""
-        found, _ = self.database.read_now(lambda tx: things.guest_page(tx, TEAM, 100, 0, things.GuestFilter()))
+        found, _ = self.database.read_now(
+            lambda tx: proxmox_store.guest_page(tx, TEAM, 100, 0, proxmox_store.GuestFilter())
+        )
         return found
 
     def tasks(self) -> list[Task]:
         """Return the tasks that failed."""
-        return self.database.read_now(lambda tx: tasks.page(tx, TEAM, 100, 0, tasks.TaskFilter()))[0]
+        return self.database.read_now(lambda tx: task_store.page(tx, TEAM, 100, 0, task_store.TaskFilter()))[0]
 
     def revoke(self, agent_id: str) -> None:
-        self.database.write_now(lambda tx: people.revoke(tx, WHO, agent_id, self.now))
+        self.database.write_now(lambda tx: agent_service.revoke(tx, WHO, agent_id, self.now))
 
 
 @pytest.fixture
@@ -172,7 +174,7 @@ def test_on_a_node_of_a_cluster_too_findings_outlive_the_former_agent(site: Alon
     site.says("pve1")
     site.looks("agent-pve1", "host", "lxc:101")
     old, site.agents["pve1"] = site.agents["pve1"], site.enrol_again()
-    site.database.write_now(lambda tx: agents.change(tx, old.id, hostname=hostname))
+    site.database.write_now(lambda tx: agent_store.change(tx, old.id, hostname=hostname))
     site.says("pve1")
     site.revoke(old.id)
     state = "pending" if hostname == "pve1" else "unknown"  # it has read the node from another machine

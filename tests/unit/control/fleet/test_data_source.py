@@ -7,22 +7,21 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.admin import retention
-from nanny_ops.control.agents import agent_service as people
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.fleet import Page
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 from tests.unit.control.fleet.site import Site
 
-WHO = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "operator"})
+WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "operator"})
 LOCAL = {"storage": "local", "type": "dir", "status": "available", "used": 1, "total": 10}
 OK = [{"section": section, "object": "", "state": "ok"} for section in ("rights", "resources", "storages")]
 
@@ -38,7 +37,7 @@ class Seen(Site):
         return {f"{one['name']} {one['cluster_name']}": one["status"] for one in found.items}
 
     def guest_states(self, status: str = "") -> dict[str, str]:
-        found = self.page(fleet.guests, proxmox.GuestFilter(status=status))
+        found = self.page(fleet.guests, proxmox_store.GuestFilter(status=status))
         return {f"{one['name']} {one['cluster_name']}": one["status"] for one in found.items}
 
     def storage_states(self, status: str = "") -> dict[str, str]:
@@ -83,10 +82,12 @@ def test_a_cluster_that_no_longer_exists_is_unknown_and_grows_old(site: Seen) ->
         one["cluster_name"]: (one["freshness_seconds"], one["stale"]) for one in site.page(fleet.clusters, "").items
     }
     assert ages == {"lab": (1200, True), "new": (0, False)}
-    old = next(one for one in site.page(fleet.guests, proxmox.GuestFilter()).items if one["cluster_name"] == "lab")
+    old = next(
+        one for one in site.page(fleet.guests, proxmox_store.GuestFilter()).items if one["cluster_name"] == "lab"
+    )
     assert (old["freshness_seconds"], old["usage"]) == (1200, None)
     site.agree()
-    site.database.write_now(lambda tx: inventory.mark_unreported(tx, micros(site.now)))
+    site.database.write_now(lambda tx: inventory_store.mark_unreported(tx, micros(site.now)))
     site.agree()
 
 
@@ -106,7 +107,7 @@ def test_a_node_whose_agent_was_revoked_is_dropped_after_a_month(database: Datab
     site = Seen(database, now, nodes=("pve1",))
     site.add(101, "pve1")
     site.says("pve1", cluster=None)
-    site.database.write_now(lambda tx: people.revoke(tx, WHO, "agent-pve1", site.now))
+    site.database.write_now(lambda tx: agent_service.revoke(tx, WHO, "agent-pve1", site.now))
     for days, left in ((29, {"g101 None": "unknown"}), (2, {})):
         site.now += timedelta(days=days)
         site.database.write_now(lambda tx: retention.delete_old(tx, Settings(), site.now))
@@ -203,7 +204,7 @@ def test_filters_know_at_once_of_an_agent_that_is_lost(site: Seen, change: str) 
     lost = {"status": "revoked"} if change == "revoked" else {"last_seen": gone}
 
     def lose(tx: Tx) -> None:
-        agents.change(tx, "agent-pve2", **lost)
+        agent_store.change(tx, "agent-pve2", **lost)
 
     site.database.write_now(lose)
     assert site.guest_states() == {"g101 lab": "running", "g102 lab": "unknown"}

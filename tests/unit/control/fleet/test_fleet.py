@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.exposition import exposition
-from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.errors import NotFound
@@ -22,18 +22,20 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 from tests.unit.control.fleet.site import Site
 
-WHO = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "viewer"})
+WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "viewer"})
 
 
 @pytest.fixture
 def told(database: Database, now: datetime) -> Database:
     at = micros(now)
-    row = agents.Agent(
-        "agent-1", teams.DEFAULT, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active", at,
+    row = agent_store.Agent(
+        "agent-1", team_store.DEFAULT, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active", at,
         last_seen=at,
     )  # fmt: skip
-    node = store.Node("node-1", teams.DEFAULT, "agent-1", None, "pve1", "", 1, "8", {"x": [1]}, "agent-1", at, at)
-    database.write_now(lambda tx: (agents.add(tx, row), store.put(tx, node, known=False)))
+    node = proxmox_store.Node(
+        "node-1", team_store.DEFAULT, "agent-1", None, "pve1", "", 1, "8", {"x": [1]}, "agent-1", at, at
+    )
+    database.write_now(lambda tx: (agent_store.add(tx, row), proxmox_store.put(tx, node, known=False)))
     return database
 
 
@@ -46,7 +48,7 @@ def test_a_silent_teller_makes_it_stale(told: Database, now: datetime, silence: 
 
 
 def test_a_revoked_teller_makes_it_stale(told: Database, now: datetime) -> None:
-    told.write_now(lambda tx: agents.change(tx, "agent-1", status="revoked"))
+    told.write_now(lambda tx: agent_store.change(tx, "agent-1", status="revoked"))
     assert told.read_now(lambda tx: fleet.node(tx, WHO, "node-1", now))["stale"] is True
 
 
@@ -106,15 +108,17 @@ def test_what_a_token_may_not_see_stands_with_the_cluster_and_what_a_node_keeps_
     assert known(told) == {"rights": "forbidden", "guests": "forbidden"}
     of_guest = known(database.read_now(lambda tx: fleet.guest(tx, WHO, guest.id, site.now)))
     assert of_guest == {"rights": "forbidden", "guests": "forbidden", "guest.backup": "failed"}, "and no guest agent"
-    listed = database.read_now(lambda tx: fleet.guests(tx, WHO, 50, 0, store.GuestFilter(fact="forbidden"), site.now))
+    listed = database.read_now(
+        lambda tx: fleet.guests(tx, WHO, 50, 0, proxmox_store.GuestFilter(fact="forbidden"), site.now)
+    )
     assert listed.items[0]["trouble"] == {"forbidden": 2, "failed": 1}
-    stale = store.GuestFilter(fact="stale")
+    stale = proxmox_store.GuestFilter(fact="stale")
     assert database.read_now(lambda tx: fleet.guests(tx, WHO, 50, 0, stale, site.now)).total == 0
 
 
 def test_a_list_of_what_is_not_there_says_what_there_is(told: Database, now: datetime) -> None:
     def guests(**wanted: str) -> int:
-        return told.read_now(lambda tx: fleet.guests(tx, WHO, 50, 0, store.GuestFilter(**wanted), now)).total
+        return told.read_now(lambda tx: fleet.guests(tx, WHO, 50, 0, proxmox_store.GuestFilter(**wanted), now)).total
 
     with pytest.raises(NotFound, match=r"no node 'nope'. There are: pve1\."):
         guests(node="nope")

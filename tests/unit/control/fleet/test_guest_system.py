@@ -7,51 +7,54 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.fleet import fleet
-from nanny_ops.control.fleet.store import fact_store as fact
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store import fact_store, patch_status_store
 from nanny_ops.control.fleet.store.fact_store import Fact
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.orders import order_service as orders
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import NoScriptForTarget
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PatchRequest
 
-PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
+PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
 ROW: dict[str, Any] = {
-    "id": "g203", "team_id": teams.DEFAULT, "scope": "agent-1", "vmid": 203, "kind": "qemu", "name": "vm",
+    "id": "g203", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": 203, "kind": "qemu", "name": "vm",
     "node": "pve1", "status": "running", "ostype": "l26", "tags": "", "body": {}, "reported_by": "agent-1",
     "created_at": 0, "updated_at": 0, "gone_at": None,
 }  # fmt: skip
 
 
 def line(thing: str, state: str, privilege: str = "", reason: str = "") -> Fact:
-    return Fact("agent-1", "guest.agent", thing, teams.DEFAULT, "agent-1", state, "api", privilege, reason, None, 1)
+    return Fact(
+        "agent-1", "guest.agent", thing, team_store.DEFAULT, "agent-1", state, "api", privilege, reason, None, 1
+    )
 
 
 def ordered(database: Database, now: datetime, *lines: Fact, system: str = "", **row: Any) -> str:
     """Return the script that is chosen for the machine."""
     made = Agent(
-        "agent-1", teams.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now),
+        "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now),
         features=["qemu"],
     )  # fmt: skip
-    database.write_now(lambda tx: agents.add(tx, made))
+    database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     database.write_now(lambda tx: tx.connection.execute(guests.insert(), [ROW | row]))
-    database.write_now(lambda tx: fact.put(tx, lines))
+    database.write_now(lambda tx: fact_store.put(tx, lines))
     if system:
         body = {"system": {"id": system, "version": "9"}}
         database.write_now(
-            lambda tx: upkeep.put(tx, Upkeep(scope="agent-1", target="qemu:203", team_id=teams.DEFAULT, body=body))
+            lambda tx: patch_status_store.put(
+                tx, Upkeep(scope="agent-1", target="qemu:203", team_id=team_store.DEFAULT, body=body)
+            )
         )
     asked = PatchRequest(agent_id="agent-1", mode="dry-run", vmid="qemu-203")
-    operation, _ = database.write_now(lambda tx: orders.place(tx, PERSON, "patch", asked, "", now))
+    operation, _ = database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", asked, "", now))
     return str(operation.script_id).rpartition("-")[0]
 
 

@@ -5,15 +5,15 @@ from datetime import datetime
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet import host as service
+from nanny_ops.control.fleet import host
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.host import HostRow
 from tests.unit.control.fleet.site import Site
 
-WHO = Person("user-1", "x@example.com", "x", False, {teams.DEFAULT: "viewer"})
+WHO = Person("user-1", "x@example.com", "x", False, {team_store.DEFAULT: "viewer"})
 
 
 @pytest.fixture
@@ -32,12 +32,12 @@ def site(database: Database, now: datetime) -> Site:
     made.add(201, "pve3", kind="qemu")
     made.all_say()
     seen = micros(made.now)
-    database.write_now(lambda tx: [agents.change(tx, one.id, last_seen=seen) for one in made.agents.values()])
+    database.write_now(lambda tx: [agent_store.change(tx, one.id, last_seen=seen) for one in made.agents.values()])
     return made
 
 
 def rows(site: Site, limit: int = 1000, offset: int = 0, who: Person = WHO) -> tuple[list[HostRow], int]:
-    return site.database.read_now(lambda tx: service.page(tx, who, limit, offset, site.now))
+    return site.database.read_now(lambda tx: host.page(tx, who, limit, offset, site.now))
 
 
 def test_hosts_come_before_guests_each_with_its_agent(site: Site) -> None:
@@ -80,7 +80,7 @@ def test_pages_make_up_the_whole(site: Site, limit: int) -> None:
 
 def test_what_a_silent_or_revoked_agent_told_is_unknown(site: Site) -> None:
     def silence(agent: str, **values: object) -> None:
-        site.database.write_now(lambda tx: agents.change(tx, agent, **values))
+        site.database.write_now(lambda tx: agent_store.change(tx, agent, **values))
 
     silence("agent-pve1", last_seen=micros(site.now) - 3_600_000_000)
     silence("agent-pve2", status="revoked")

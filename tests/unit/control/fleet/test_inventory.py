@@ -4,12 +4,11 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.proxmox import reporters
-from nanny_ops.control.fleet import inventory as service
-from nanny_ops.control.fleet.store import inventory_store as store
-from nanny_ops.control.fleet.store import proxmox_store as things
+from nanny_ops.control.fleet import inventory as fleet_inventory
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.inventory import UNNAMED
@@ -37,7 +36,7 @@ def test_all_agents_together_tell_of_each_thing_once(site: Site) -> None:
     assert {name: (row.online, row.pve_version) for name, row in site.stored_nodes().items()} == dict.fromkeys(
         ("pve1", "pve2", "pve3"), (1, "8.4.21")
     )
-    clusters, total = site.database.read_now(lambda tx: things.cluster_page(tx, TEAM, 10, 0))
+    clusters, total = site.database.read_now(lambda tx: proxmox_store.cluster_page(tx, TEAM, 10, 0))
     assert (total, clusters[0].reported_by, "guests" in clusters[0].body) == (1, "agent-pve1", False)
     assert site.events() == []
 
@@ -50,7 +49,7 @@ def test_agents_that_cannot_name_their_nodes_keep_them(site: Site, stored_as: st
         site.database.write_now(lambda tx: tx.connection.execute(reporters.update().values(node=stored_as)))
     for node in (*site.nodes, "pve3"):
         site.says(node, {"at": stamp(site.now + timedelta(minutes=1)), "node": UNNAMED})
-        known = site.database.read_now(lambda tx: store.reporters_by_agent(tx, ids))
+        known = site.database.read_now(lambda tx: inventory_store.reporters_by_agent(tx, ids))
         assert [known[one].node for one in ids] == [stored_as or name for name in site.nodes]
 
 
@@ -111,7 +110,7 @@ def test_a_silent_speaker_is_replaced_and_does_not_come_back(site: Site) -> None
 
 def test_a_revoked_speaker_is_replaced_at_once(site: Site) -> None:
     site.all_say()
-    site.database.write_now(lambda tx: agents.change(tx, "agent-pve1", status="revoked"))
+    site.database.write_now(lambda tx: agent_store.change(tx, "agent-pve1", status="revoked"))
     assert site.says("pve2").reports_cluster
 
 
@@ -203,7 +202,7 @@ def test_an_agent_that_joins_a_cluster_brings_its_guests(database: Database, now
     first = site.stored()[101]
     site.says("pve1")
     assert (site.stored()[101].id, site.stored()[101].cluster_pk is not None) == (first.id, True)
-    assert database.read_now(lambda tx: store.scope(tx, "agent-pve1")) is None
+    assert database.read_now(lambda tx: inventory_store.scope(tx, "agent-pve1")) is None
     assert site.events() == []
 
 
@@ -221,7 +220,7 @@ def test_parts_of_one_reading_count_together(site: Site) -> None:
     whole = site.report("pve1")
     for part in ({"lxc": [], "usage": whole["usage"][:2]}, {"usage": whole["usage"][2:]}):
         site.says("pve1", {**whole, **part})
-    found = site.database.read_now(lambda tx: store.reporter(tx, "agent-pve1"))
+    found = site.database.read_now(lambda tx: inventory_store.reporter(tx, "agent-pve1"))
     assert found is not None
     assert found.usage is not None
 
@@ -231,15 +230,15 @@ def test_a_clock_that_runs_ahead_counts_as_now(site: Site, now: datetime) -> Non
     site.says("pve1", body)
     assert {row.told_at for row in site.stored().values()} == {micros(site.now)}
     with pytest.raises(ValidationFailed, match="at: "):
-        service.instant("yesterday", now)
+        fleet_inventory.instant("yesterday", now)
 
 
 def test_everything_of_silent_agents_is_unknown_after_a_while(site: Site) -> None:
     site.all_say()
     heard = {row.vmid: row.reported_by for row in site.stored().values()}
     later = micros(site.now + timedelta(hours=1))
-    assert site.database.write_now(lambda tx: store.mark_unreported(tx, later)) == 7
-    assert site.database.write_now(lambda tx: store.mark_unreported(tx, later)) == 0
+    assert site.database.write_now(lambda tx: inventory_store.mark_unreported(tx, later)) == 7
+    assert site.database.write_now(lambda tx: inventory_store.mark_unreported(tx, later)) == 0
     assert all(row.unknown_since for row in site.stored().values())
     assert heard == {row.vmid: row.reported_by for row in site.stored().values()}
     site.all_say()
@@ -288,5 +287,5 @@ def test_a_node_of_which_only_the_name_is_told_is_online(site: Site) -> None:
 def test_what_is_told_of_a_cluster_now_and_then_stands(site: Site) -> None:
     site.says("pve1", jobs=[{"id": "backup-1"}])
     site.says("pve1")
-    [cluster], _ = site.database.read_now(lambda tx: things.cluster_page(tx, TEAM, 10, 0))
+    [cluster], _ = site.database.read_now(lambda tx: proxmox_store.cluster_page(tx, TEAM, 10, 0))
     assert [job["id"] for job in cluster.body["jobs"]] == ["backup-1"]

@@ -3,8 +3,8 @@
 import pytest
 
 from nanny_ops.control.fleet import interface, own_machine
-from nanny_ops.control.patching import batches as patch_batch
-from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.patching import batches
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest
 from tests.fakes.simulated_fleet import SimulatedFleet, request
@@ -29,9 +29,7 @@ def assert_alone_and_last(sim: SimulatedFleet, name: str) -> None:
 
 def place_batch(sim: SimulatedFleet) -> None:
     request = BatchRequest(order=PatchTerms(mode="apply"), all=True)
-    sim.database.write_now(
-        lambda tx: patch_batch.place(tx, patch_batch.plan(tx, PERSON, request, "", sim.now), sim.now)
-    )
+    sim.database.write_now(lambda tx: batches.place(tx, batches.plan(tx, PERSON, request, "", sim.now), sim.now))
     sim.run()
 
 
@@ -56,7 +54,7 @@ def test_a_rollout_gives_it_the_last_ring_and_says_why(sim: SimulatedFleet) -> N
         "reboot": "always",
         "select": {"kinds": ["host", "lxc"]},
     }
-    plan = sim.database.read_now(lambda tx: rollout.preview(tx, PERSON, request(**fields), sim.now))
+    plan = sim.database.read_now(lambda tx: rollout_kind.preview(tx, PERSON, request(**fields), sim.now))
     assert (plan.rings[-1].name, [target.name for target in plan.rings[-1].targets]) == ("control plane", ["test"])
     said = {target.name: target.warning for ring in plan.rings for target in ring.targets}
     assert [name for name, text in said.items() if own_machine.NODE in text] == ["pve1"]

@@ -6,17 +6,14 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.fleet_events import subject
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet import fleet
-from nanny_ops.control.fleet import patch_status as service
-from nanny_ops.control.fleet.store import patch_status_store as store
-from nanny_ops.control.fleet.store import proxmox_store as inventory
-from nanny_ops.control.fleet.store import selection_store as selection
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import fleet, patch_status
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.protocol.clock import micros
@@ -45,25 +42,25 @@ class Results:
         self.count += 1
         at, good = micros(self.now), outcome in {"ok", "nothing_to_do"}
         status = "completed" if good else "failed"
-        done = Operation(
+        done = StoredOrder(
             f"patch-{self.count}", TEAM, "a1", "patch", status, target, {"mode": mode, **asked}, "user-1", at, at, at,
             outcome=outcome, reason="It did not go well.",
         )  # fmt: skip
 
         def write(tx: Tx) -> None:
-            operations.add(tx, done)
+            order_store.add(tx, done)
             package.remember(tx, done, changes, self.now, report)
-            service.remember(tx, done, report, self.now, is_complete=good and package.covers_all_packages(done))
+            patch_status.remember(tx, done, report, self.now, is_complete=good and package.covers_all_packages(done))
 
         self.database.write_now(write)
 
     def rows(self, who: Person = PERSON, **wanted: Any) -> dict[str, UpkeepRow]:
-        asked = service.TargetFilter(**wanted)
-        found, _ = self.database.read_now(lambda tx: service.page(tx, who, asked, 100, 0, self.now))
+        asked = patch_status.TargetFilter(**wanted)
+        found, _ = self.database.read_now(lambda tx: patch_status.page(tx, who, asked, 100, 0, self.now))
         return {row.name: row for row in found}
 
     def kinds(self) -> list[str]:
-        found = self.database.read_now(lambda tx: events.after(tx, 0, 100, subjects=[subject(TEAM)]))
+        found = self.database.read_now(lambda tx: event_store.after(tx, 0, 100, subjects=[subject(TEAM)]))
         return [event.payload["record"]["kind"] for event in found]
 
 
@@ -130,12 +127,12 @@ def test_an_order_that_looked_at_some_packages_only_says_nothing_of_the_whole(
 def test_what_only_a_revoked_agent_knew_is_unknown(results: Results) -> None:
     results.end(change("a", True))
     results.end(target="lxc:101", outcome="nothing_to_do")
-    results.database.write_now(lambda tx: agents.change(tx, "a1", status="revoked"))
+    results.database.write_now(lambda tx: agent_store.change(tx, "a1", status="revoked"))
     for name in ("web1", "web2"):
         row = results.rows()[name]
         assert (row.state, row.pending, row.security, row.looked_at) == ("unknown", None, None, None)
         assert row.why.startswith("The agent that scanned it last, on pve1, was revoked")
-    known = results.database.read_now(lambda tx: selection.pending(tx, [TEAM]))
+    known = results.database.read_now(lambda tx: selection_store.pending(tx, [TEAM]))
     assert ("c1", "lxc:100") not in known, "an order for what has security updates names it as unknown"
     found = results.database.read_now(
         lambda tx: package.find(tx, PERSON, PackageFilter(name="a"), None, 10, 0, results.now)
@@ -149,12 +146,12 @@ def test_what_a_silent_agent_found_out_is_unknown_until_it_is_heard_again(result
     results.end(change("a", True), target="host")
     for silence, state in ((OFFLINE_AFTER, "pending"), (OFFLINE_AFTER + 1, "unknown"), (0, "pending")):
         seen = micros(results.now) - silence * 1_000_000
-        results.database.write_now(lambda tx, seen=seen: agents.change(tx, "a1", last_seen=seen))
+        results.database.write_now(lambda tx, seen=seen: agent_store.change(tx, "a1", last_seen=seen))
         rows = results.rows()
         assert {(rows[name].state, rows[name].security) for name in ("web1", "pve1")} == {(state, 1)}
-        listed = results.database.read_now(lambda tx: inventory.guest(tx, "guest-100", [TEAM]))
+        listed = results.database.read_now(lambda tx: proxmox_store.guest(tx, "guest-100", [TEAM]))
         assert listed is not None
-        of_list = results.database.read_now(lambda tx, one=listed: service.of_guests(tx, [one], results.now))
+        of_list = results.database.read_now(lambda tx, one=listed: patch_status.of_guests(tx, [one], results.now))
         assert of_list["guest-100"]["upkeep"]["state"] == state
 
 
@@ -185,7 +182,7 @@ def test_filters_hold_and_another_team_sees_nothing(results: Results) -> None:
 
 def test_a_list_of_guests_says_how_each_is_kept(results: Results) -> None:
     results.end(change("a", True))
-    wanted = inventory.GuestFilter()
+    wanted = proxmox_store.GuestFilter()
     page = results.database.read_now(lambda tx: fleet.guests(tx, PERSON, 100, 0, wanted, results.now))
     told = {row["name"]: (row["upkeep"]["state"], row["upkeep"]["pending"]) for row in page.items}
     assert (told["web1"], told["web2"]) == (("pending", 1), ("unknown", None))
@@ -194,11 +191,11 @@ def test_a_list_of_guests_says_how_each_is_kept(results: Results) -> None:
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_page_of_guests_pays_for_its_own_packages_alone(results: Results) -> None:
     results.end(change("a", True))
-    listed = results.database.read_now(lambda tx: inventory.guest(tx, "guest-100", [TEAM]))
+    listed = results.database.read_now(lambda tx: proxmox_store.guest(tx, "guest-100", [TEAM]))
     assert listed is not None
 
     def read(tx: Tx) -> Any:
-        return service.of_guests(tx, [listed], results.now)
+        return patch_status.of_guests(tx, [listed], results.now)
 
     before = cost_of(results.database, read)
     others = [change(f"package-{number}", True) for number in range(300)]
@@ -212,16 +209,16 @@ def test_a_page_decodes_only_its_own_reports(results: Results, monkeypatch: pyte
     report = PatchReport(reboot_required=True)
     results.end(change("a"), report=report)
     results.end(change("a", True), change("b", None), change("c"), target="lxc:101", report=report)
-    of_teams, decoded = store.of_teams, []
+    of_teams, decoded = patch_status_store.of_teams, []
 
     def counted(*arguments: Any) -> Any:
         found = of_teams(*arguments)
         decoded.extend(target for _, target in found)
         return found
 
-    monkeypatch.setattr(store, "of_teams", counted)
+    monkeypatch.setattr(patch_status_store, "of_teams", counted)
     [row], total = results.database.read_now(
-        lambda tx: service.page(tx, PERSON, service.TargetFilter(), 1, 0, results.now)
+        lambda tx: patch_status.page(tx, PERSON, patch_status.TargetFilter(), 1, 0, results.now)
     )
     assert (row.name, row.pending, row.security, row.restart_required) == ("web2", 3, None, True)
     assert (row.cluster_name, total, decoded) == ("lab", 9, ["lxc:101"])

@@ -8,17 +8,17 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import proxmox as service
-from nanny_ops.control.fleet.store import proxmox_store as store
+from nanny_ops.control.fleet import proxmox
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest, GuestFilter, Node
 from nanny_ops.errors import RateLimited
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
 
-TEAM = {teams.DEFAULT}
+TEAM = {team_store.DEFAULT}
 CLUSTER = ClusterReport(cluster_name="lab", cluster_id="lab-1", nodes=2, quorate=1, version=7)
 
 
@@ -29,27 +29,27 @@ class Fleet:
         self.database, self.now = database, now
 
     def enrol(self, name: str, hostname: str = "pve") -> HostAgent:
-        row = agents.Agent(
-            name, teams.DEFAULT, hostname, "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
+        row = agent_store.Agent(
+            name, team_store.DEFAULT, hostname, "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
             micros(self.now),
         )  # fmt: skip
-        self.database.write_now(lambda tx: agents.add(tx, row))
-        return HostAgent(name, teams.DEFAULT, hostname)
+        self.database.write_now(lambda tx: agent_store.add(tx, row))
+        return HostAgent(name, team_store.DEFAULT, hostname)
 
     def says(self, agent: HostAgent, report: Any, how: dict[str, Any] | None = None, **extra: Any) -> None:
         self.now += timedelta(seconds=1)
-        take = {ClusterReport: service.ingest_cluster, NodeReport: service.ingest_node}.get(
-            type(report), service.ingest_guest
+        take = {ClusterReport: proxmox.ingest_cluster, NodeReport: proxmox.ingest_node}.get(
+            type(report), proxmox.ingest_guest
         )
         body = {**asdict(report), **extra}
         self.database.write_now(lambda tx: take(tx, agent, report, body, self.now, **(how or {})))
 
     def guests(self, gone: bool | None = None) -> list[Guest]:
         wanted = GuestFilter(gone=gone)
-        return self.database.read_now(lambda tx: store.guest_page(tx, TEAM, 500, 0, wanted))[0]
+        return self.database.read_now(lambda tx: proxmox_store.guest_page(tx, TEAM, 500, 0, wanted))[0]
 
     def nodes(self) -> list[Node]:
-        return self.database.read_now(lambda tx: store.node_page(tx, TEAM, 500, 0))[0]
+        return self.database.read_now(lambda tx: proxmox_store.node_page(tx, TEAM, 500, 0))[0]
 
 
 @pytest.fixture
@@ -75,7 +75,7 @@ def test_any_order_leads_to_the_same(fleet: Fleet, order: tuple[int, ...]) -> No
     for number in order:
         fleet.says(agent, said[number])
     fleet.says(agent, CLUSTER)
-    found = fleet.database.read_now(lambda tx: store.cluster_page(tx, TEAM, 10, 0))[0]
+    found = fleet.database.read_now(lambda tx: proxmox_store.cluster_page(tx, TEAM, 10, 0))[0]
     assert len(found) == 1
     assert [(one.name, one.cluster_pk, one.scope) for one in fleet.nodes()] == [("pve1", found[0].id, found[0].id)]
     assert [(one.vmid, one.cluster_pk, one.scope) for one in fleet.guests()] == [(101, found[0].id, found[0].id)]
@@ -177,7 +177,7 @@ def test_a_node_enrolled_anew_is_not_there_twice(
     if silent:
         fleet.now += timedelta(hours=1)
     if revoked:
-        fleet.database.write_now(lambda tx: agents.change(tx, old.id, status="revoked"))
+        fleet.database.write_now(lambda tx: agent_store.change(tx, old.id, status="revoked"))
     fleet.says(new, node(ip="192.0.2.11"))
     assert len(fleet.nodes()) == len(fleet.guests()) == (1 if taken else 2)
     if taken:
@@ -199,7 +199,7 @@ def test_a_report_is_a_sign_of_life(fleet: Fleet) -> None:
     fleet.says(agent, node())
 
     def last_seen(tx: Tx) -> int | None:
-        found = agents.find(tx, agent.id)
+        found = agent_store.find(tx, agent.id)
         return found.last_seen if found else None
 
     assert fleet.database.read_now(last_seen) == micros(fleet.now)

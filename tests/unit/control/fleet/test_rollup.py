@@ -6,12 +6,11 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet import history, rollup, series
-from nanny_ops.control.fleet import usage as service
+from nanny_ops.control.fleet import history, rollup, series, usage
 from nanny_ops.control.fleet.history import HistoryQuery, Resolution
-from nanny_ops.control.fleet.store import usage_store as store
+from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.control.fleet.store.usage_store import HOUR
 from nanny_ops.protocol.clock import micros
 
@@ -26,9 +25,9 @@ class Past:
         self.database, self.start = database, micros(now)
 
     def tell(self, minute: float, **told: float) -> None:
-        body = series.pack(series.of_rows([(KEY, told)], service.COLUMNS))
+        body = series.pack(series.of_rows([(KEY, told)], usage.COLUMNS))
         at = self.start + int(minute * 60) * SECOND
-        self.database.write_now(lambda tx: service.keep(tx, teams.DEFAULT, "s", "agent-1", at, body))
+        self.database.write_now(lambda tx: usage.keep(tx, team_store.DEFAULT, "s", "agent-1", at, body))
 
     def roll(self, now: datetime) -> int:
         """Do what the scheduler does; return how many hours were done."""
@@ -36,15 +35,15 @@ class Past:
         while (due := self.database.read_now(lambda tx: rollup.due(tx, now))) is not None:
             rows = self.database.read_now(lambda tx, due=due: rollup.compute(tx, due))
             for step in rollup.steps(rows):
-                self.database.write_now(lambda tx, step=step: store.put_days(tx, step))
+                self.database.write_now(lambda tx, step=step: usage_store.put_days(tx, step))
             until = self.database.read_now(lambda tx, due=due: rollup.next_hour(tx, due, now))
-            self.database.write_now(lambda tx, due=due, until=until: store.advance(tx, due, until))
+            self.database.write_now(lambda tx, due=due, until=until: usage_store.advance(tx, due, until))
             hours += 1
         return hours
 
     def points(self, resolution: Resolution, hours: float = 3) -> list[dict[str, Any]]:
         until = self.start + int(hours * HOUR)
-        asked = HistoryQuery("s", KEY, teams.DEFAULT, self.start, until, resolution)
+        asked = HistoryQuery("s", KEY, team_store.DEFAULT, self.start, until, resolution)
         found: list[dict[str, Any]] = self.database.read_now(lambda tx: history.read(tx, asked))["points"]
         return found
 
@@ -113,8 +112,8 @@ def test_a_counter_that_was_reset_has_no_rate(past: Past) -> None:
 def test_readings_move_with_their_scope(past: Past, now: datetime) -> None:
     fill(past)
     past.roll(now + timedelta(hours=3))
-    past.database.write_now(lambda tx: store.move(tx, "s", "t"))
-    mine = HistoryQuery("t", KEY, teams.DEFAULT, past.start, past.start + 3 * HOUR, "5min")
+    past.database.write_now(lambda tx: usage_store.move(tx, "s", "t"))
+    mine = HistoryQuery("t", KEY, team_store.DEFAULT, past.start, past.start + 3 * HOUR, "5min")
     assert len(past.database.read_now(lambda tx: history.read(tx, mine))["points"]) == 24
     assert past.points("5min") == []
 
@@ -122,7 +121,7 @@ def test_readings_move_with_their_scope(past: Past, now: datetime) -> None:
 def test_what_is_old_goes_in_steps(past: Past, now: datetime) -> None:
     fill(past)
     past.roll(now + timedelta(hours=3))
-    assert past.database.write_now(lambda tx: store.delete_old(tx, past.start + HOUR)) == 30
+    assert past.database.write_now(lambda tx: usage_store.delete_old(tx, past.start + HOUR)) == 30
     day = past.start // rollup.DAY
-    dropped = [past.database.write_now(lambda tx, d=d: store.delete_days(tx, d)) for d in (day, day + 1, day + 1)]
+    dropped = [past.database.write_now(lambda tx, d=d: usage_store.delete_days(tx, d)) for d in (day, day + 1, day + 1)]
     assert dropped == [0, 1, 0]

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import selection as service
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import package_store as package
+from nanny_ops.control.fleet import selection
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch_batch import Select
 from tests.unit.control import batch_site
@@ -25,9 +25,9 @@ def site(database: Database, now: datetime) -> Database:
     return database
 
 
-def choose(site: Database, wanted: Select, unwanted: Select | None = None, **more: Any) -> service.SelectionResult:
+def choose(site: Database, wanted: Select, unwanted: Select | None = None, **more: Any) -> selection.SelectionResult:
     values = {"start_stopped": False, **more}
-    return site.read_now(lambda tx: service.choose(tx, batch_site.TEAM, wanted, unwanted or Select(), **values))
+    return site.read_now(lambda tx: selection.choose(tx, batch_site.TEAM, wanted, unwanted or Select(), **values))
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -84,15 +84,15 @@ def test_the_agent_is_the_one_on_the_guests_node_now(site: Database) -> None:
 
 def test_updates_are_known_or_told_as_unknown(site: Database) -> None:
     rows = [
-        package.Package("a1", "lxc:100", "nginx", batch_site.TEAM, "1", "2", True, "patch-1", 1),
+        package_store.Package("a1", "lxc:100", "nginx", batch_site.TEAM, "1", "2", True, "patch-1", 1),
         # Known by another agent of the cluster, from before the guest moved.
-        package.Package("a1", "lxc:101", "nginx", batch_site.TEAM, "1", "2", None, "patch-1", 1),
-        package.Package("a2", "lxc:108", "nginx", batch_site.TEAM, "2", "2", True, "patch-1", 1),
+        package_store.Package("a1", "lxc:101", "nginx", batch_site.TEAM, "1", "2", None, "patch-1", 1),
+        package_store.Package("a2", "lxc:108", "nginx", batch_site.TEAM, "2", "2", True, "patch-1", 1),
     ]
-    looked = Operation("patch-1", batch_site.TEAM, "a1", "patch", "completed", "host", {}, "user-1", 1, 1, 1)
-    site.write_now(lambda tx: operations.add(tx, looked))
+    looked = StoredOrder("patch-1", batch_site.TEAM, "a1", "patch", "completed", "host", {}, "user-1", 1, 1, 1)
+    site.write_now(lambda tx: order_store.add(tx, looked))
     for row in rows:
-        site.write_now(lambda tx, row=row: package.remember(tx, [row]))
+        site.write_now(lambda tx, row=row: package_store.remember(tx, [row]))
     assert {one.target for one in choose(site, Select(updates="security")).targets} == {"lxc:100"}
     assert {one.target for one in choose(site, Select(updates="any")).targets} == {"lxc:100", "lxc:101"}
     left = choose(site, Select(updates="any")).skipped
@@ -110,12 +110,14 @@ def test_what_is_no_range_is_refused(site: Database, text: str) -> None:
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_selection_does_not_read_the_orders_of_the_past(site: Database) -> None:
-    def choose_all(tx: Tx) -> service.SelectionResult:
-        return service.choose(tx, batch_site.TEAM, Select(updates="any"), Select(os=["alpine"]), start_stopped=False)
+    def choose_all(tx: Tx) -> selection.SelectionResult:
+        return selection.choose(tx, batch_site.TEAM, Select(updates="any"), Select(os=["alpine"]), start_stopped=False)
 
     before = cost_of(site, choose_all)
-    ended = [Operation(f"patch-{n}", TEAM, "a1", "patch", "completed", "lxc:100", {}, "u", 1, 1, 1) for n in range(500)]
-    site.write_now(lambda tx: [operations.add(tx, one) for one in ended])
+    ended = [
+        StoredOrder(f"patch-{n}", TEAM, "a1", "patch", "completed", "lxc:100", {}, "u", 1, 1, 1) for n in range(500)
+    ]
+    site.write_now(lambda tx: [order_store.add(tx, one) for one in ended])
     after = cost_of(site, choose_all)
     assert after.queries == before.queries
     assert after.steps < before.steps + 500, "less than a step for each that it need not know"

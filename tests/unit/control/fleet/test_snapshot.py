@@ -7,12 +7,11 @@ import pytest
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet import snapshot as service
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import snapshot_store as store
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.patching import kind as patch
-from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.fleet import snapshot
+from nanny_ops.control.fleet.store import inventory_store, snapshot_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.inventory import Fact
@@ -46,7 +45,7 @@ def test_a_report_makes_a_row_once_and_the_inventory_confirms_it(site: Site) -> 
     assert "4 hours ago" in late.why
     assert site.rows(STRANGER) == []
     with pytest.raises(NotFound):
-        site.database.read_now(lambda tx: service.show(tx, STRANGER, row.id, site.now))
+        site.database.read_now(lambda tx: snapshot.show(tx, STRANGER, row.id, site.now))
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -80,11 +79,11 @@ def test_an_order_says_whether_its_snapshot_was_removed_since(site: Site) -> Non
     asked = {"script_args": "", "only": [], "exclude": [], "security_only": False, "timeout_seconds": 60}
     first = site.patch(told=site.report(name="nanny-a"), **asked)
     body = asdict(site.report(name="nanny-a"))
-    site.write(lambda tx: operations.change(tx, first, result={}))
-    site.write(lambda tx: patches.add_report(tx, operations.find(tx, first), body))
+    site.write(lambda tx: order_store.change(tx, first, result={}))
+    site.write(lambda tx: patch_store.add_report(tx, order_store.find(tx, first), body))
 
     def removed() -> bool:
-        shown = site.write(lambda tx: patch.KIND.to_detail(tx, operations.find(tx, first), site.now))
+        shown = site.write(lambda tx: patch_kind.KIND.to_detail(tx, order_store.find(tx, first), site.now))
         return bool(shown.report.protection.removed_since)
 
     assert not removed()
@@ -159,19 +158,19 @@ def test_filters_by_guest_agent_cluster_age_and_state(site: Site) -> None:
 def test_rows_follow_their_scope_and_are_forgotten_when_old(site: Site) -> None:
     site.patch(told=site.report(kept=False, name="nanny-0"))
     site.patch()
-    site.write(lambda tx: store.rescope(tx, "c1", "c2"))
+    site.write(lambda tx: snapshot_store.rescope(tx, "c1", "c2"))
     assert {row.guest_id for row in site.rows()} == {None}
-    site.write(lambda tx: store.rescope(tx, "c2", "c1"))
-    assert site.write(lambda tx: store.delete_old(tx, micros(site.now) + 1)) == 1
+    site.write(lambda tx: snapshot_store.rescope(tx, "c2", "c1"))
+    assert site.write(lambda tx: snapshot_store.delete_old(tx, micros(site.now) + 1)) == 1
     assert site.one().state == "kept"
-    row = site.database.read_now(lambda tx: store.named(tx, "c1", 100, "snapshot", "nanny-2"))
+    row = site.database.read_now(lambda tx: snapshot_store.named(tx, "c1", 100, "snapshot", "nanny-2"))
     assert row is not None
-    site.write(lambda tx: store.put(tx, replace(row, id="twin", scope="c3"), known=False))
-    site.write(lambda tx: store.rescope(tx, "c3", "c1"))
+    site.write(lambda tx: snapshot_store.put(tx, replace(row, id="twin", scope="c3"), known=False))
+    site.write(lambda tx: snapshot_store.rescope(tx, "c3", "c1"))
     assert site.one().id == row.id
-    site.write(lambda tx: inventory.mark_guests(tx, ["guest-100"], gone_at=micros(site.now)))
+    site.write(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], gone_at=micros(site.now)))
     assert (site.one().there, site.one().why) == (False, "Its guest was destroyed, and the snapshot with it.")
-    site.write(lambda tx: service.set_state(tx, [row], site.now))
+    site.write(lambda tx: snapshot.set_state(tx, [row], site.now))
     assert site.one().state == "gone"
 
 
@@ -179,7 +178,7 @@ def test_readings_are_those_of_guests_whose_lists_are_known() -> None:
     told = {"lxc_id": "lxc/101", "vmid": 101, "name": "g", "node": "pve1", "status": "running"}
     reports = [LxcReport(**told, snapshots=[]), LxcReport(**{**told, "vmid": 102})]  # type: ignore[arg-type]
     line = Fact(section="guest.snapshots", state="ok", at="1970-01-01T00:00:05Z")
-    [read] = service.readings(reports, [line], 9_000_000, 9_000_000)
+    [read] = snapshot.readings(reports, [line], 9_000_000, 9_000_000)
     assert (read.vmid, read.at) == (101, 5_000_000)
-    [read] = service.readings(reports, [], 9_000_000, 9_000_000)
+    [read] = snapshot.readings(reports, [], 9_000_000, 9_000_000)
     assert read.at == 9_000_000

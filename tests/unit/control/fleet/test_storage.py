@@ -4,15 +4,15 @@ from datetime import datetime
 
 import pytest
 
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.fleet_events import Place
-from nanny_ops.control.fleet import storage as service
-from nanny_ops.control.fleet.store import storage_store as store
+from nanny_ops.control.fleet import storage
+from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.protocol.inventory import StorageReport
 
-PLACE = Place(teams.DEFAULT, "agent-1", None, "")
+PLACE = Place(team_store.DEFAULT, "agent-1", None, "")
 
 
 def told(used: int | None, node: str = "pve1", *, shared: bool = False) -> StorageReport:
@@ -23,7 +23,7 @@ def told(used: int | None, node: str = "pve1", *, shared: bool = False) -> Stora
 
 
 def take(database: Database, *reports: StorageReport) -> list[str]:
-    changes = database.write_now(lambda tx: service.ingest(tx, PLACE, reports, "agent-1", 1))
+    changes = database.write_now(lambda tx: storage.ingest(tx, PLACE, reports, "agent-1", 1))
     return [f"{change.kind} {change.object}" for change in changes]
 
 
@@ -52,12 +52,14 @@ def test_the_same_in_another_order_is_no_change(database: Database, now: datetim
     both = (told(10), told(20, "pve2"))
     take(database, *both)
     assert take(database, *reversed(both)) == []
-    rows, total = database.read_now(lambda tx: store.page(tx, {teams.DEFAULT}, 10, 0, StorageFilter(node="pve2")))
+    rows, total = database.read_now(
+        lambda tx: storage_store.page(tx, {team_store.DEFAULT}, 10, 0, StorageFilter(node="pve2"))
+    )
     assert (total, rows[0].used, rows[0].content) == (1, 20, "backup,iso")
-    assert database.read_now(lambda tx: store.find(tx, rows[0].id, {"team-other"})) is None
+    assert database.read_now(lambda tx: storage_store.find(tx, rows[0].id, {"team-other"})) is None
 
 
 def test_one_report_that_names_a_storage_twice(database: Database) -> None:
     take(database, told(10), told(11))
-    rows, total = database.read_now(lambda tx: store.page(tx, {teams.DEFAULT}, 10, 0, StorageFilter()))
+    rows, total = database.read_now(lambda tx: storage_store.page(tx, {team_store.DEFAULT}, 10, 0, StorageFilter()))
     assert (total, rows[0].used) == (1, 11)

@@ -2,11 +2,10 @@
 
 from typing import Any
 
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet import series
-from nanny_ops.control.fleet import usage as service
-from nanny_ops.control.fleet.store import usage_store as store
+from nanny_ops.control.fleet import series, usage
+from nanny_ops.control.fleet.store import usage_store
 from tests.unit.control.fleet.site import REPORT
 
 
@@ -29,28 +28,28 @@ def report(**fields: Any) -> Any:
 
 
 def test_only_what_is_known_and_counts_is_kept() -> None:
-    body = service.packed(report(), lambda node: node == "pve1")
+    body = usage.packed(report(), lambda node: node == "pve1")
     assert body is not None
     found = series.unpack(body)
     rows = {key: found.at(place) for place, key in enumerate(found.keys)}
     assert set(rows) == {"lxc/101", "node/pve1", "storage/pve1/local"}
     assert (rows["lxc/101"]["mem"], rows["node/pve1"]["load"], rows["storage/pve1/local"]["disk"]) == (7, 1.5, 5)
-    assert service.packed(report(usage=[], node_usage=[], storages=[]), lambda _node: True) is None
+    assert usage.packed(report(usage=[], node_usage=[], storages=[]), lambda _node: True) is None
 
 
 def test_parts_of_one_reading_are_shown_as_one() -> None:
-    one = service.packed(report(node_usage=[], storages=[]), lambda _node: True)
-    two = service.packed(report(usage=[], storages=[]), lambda _node: True)
-    both = service.latest(one, two)
+    one = usage.packed(report(node_usage=[], storages=[]), lambda _node: True)
+    two = usage.packed(report(usage=[], storages=[]), lambda _node: True)
+    both = usage.latest(one, two)
     assert both is not None
     assert set(series.unpack(both).keys) == {"lxc/101", "lxc/102", "node/pve1"}
-    assert service.latest(None, two) == two
+    assert usage.latest(None, two) == two
 
 
 def test_a_guests_last_hour_stands_beside_its_newest_reading() -> None:
     hour = {"until": 1, "points": 60, "cpu_mean": 0.25, "mem_max": 9}
     told = report(usage=[{"vmid": 101, "kind": "lxc", "node": "pve1", "status": "running", "cpu": 0.5, "hour": hour}])
-    both = service.latest(service.packed(told, lambda _node: True), service.hours(told, lambda _node: True))
+    both = usage.latest(usage.packed(told, lambda _node: True), usage.hours(told, lambda _node: True))
     assert both is not None
     found = series.unpack(both)
     row = found.at(list(found.keys).index("lxc/101"))
@@ -58,10 +57,10 @@ def test_a_guests_last_hour_stands_beside_its_newest_reading() -> None:
 
 
 def test_the_same_reading_is_kept_once(database: Database) -> None:
-    body = service.packed(report(), lambda _node: True)
+    body = usage.packed(report(), lambda _node: True)
     assert body is not None
     for _ in range(2):
-        database.write_now(lambda tx: service.keep(tx, teams.DEFAULT, "s", "agent-1", 5, body))
-    rows = database.read_now(lambda tx: list(store.between(tx, "s", {teams.DEFAULT}, 0, 10, 10)))
+        database.write_now(lambda tx: usage.keep(tx, team_store.DEFAULT, "s", "agent-1", 5, body))
+    rows = database.read_now(lambda tx: list(usage_store.between(tx, "s", {team_store.DEFAULT}, 0, 10, 10)))
     assert [row.body for row in rows] == [body]
-    assert database.read_now(lambda tx: list(store.between(tx, "s", {"team-other"}, 0, 10, 10))) == []
+    assert database.read_now(lambda tx: list(usage_store.between(tx, "s", {"team-other"}, 0, 10, 10))) == []

@@ -14,7 +14,7 @@ from fastapi import FastAPI
 from fastapi.routing import APIRoute
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.http.body_limit import DEFAULT, KIB, LIMITS, MESSAGES, MIB, SIGN_IN, limit_of
 from nanny_ops.protocol.release import ARCHIVE_CAP
 from tests.unit.control.scripts.test_release_archive import END, MANIFEST, entry
@@ -33,7 +33,7 @@ def app(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> Any:
 @pytest.fixture
 def viewer(app: FastAPI, now: datetime) -> dict[str, str]:
     control = app.state.control
-    user = control.database.write_now(lambda tx: people.add(tx, "viewer@example.com", "viewer", "!", now))
+    user = control.database.write_now(lambda tx: users.add(tx, "viewer@example.com", "viewer", "!", now))
     return {"Authorization": f"Bearer {control.sessions.keyring.access_token(user.id, 'user', now)}"}
 
 

@@ -8,7 +8,7 @@ from starlette.requests import Request
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import TEAM_HEADER
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.app import create_app, make_state, prepare
 from nanny_ops.control.http.state import bearer, is_still_authorized, person
 from nanny_ops.control.settings import Settings
@@ -46,7 +46,7 @@ def test_the_public_address(tmp_path: Path, given: dict[str, object], url: str) 
     state.database.close()
 
 
-@pytest.mark.parametrize("team", ["", teams.DEFAULT])
+@pytest.mark.parametrize("team", ["", team_store.DEFAULT])
 async def test_who_follows_is_known_until_the_token_ends_or_its_rights_change(tmp_path: Path, team: str) -> None:
     app = create_app(Settings(data_dir=with_store(tmp_path)))
     state, began = app.state.control, now()
@@ -62,6 +62,6 @@ async def test_who_follows_is_known_until_the_token_ends_or_its_rights_change(tm
     state.clock = lambda: began + timedelta(minutes=61)
     assert not await is_still_authorized(request, who)
     state.clock = lambda: began + timedelta(minutes=30)
-    state.database.write_now(lambda tx: teams.leave(tx, made.id, teams.DEFAULT))
+    state.database.write_now(lambda tx: team_store.leave(tx, made.id, team_store.DEFAULT))
     assert not await is_still_authorized(request, who)
     state.database.close()

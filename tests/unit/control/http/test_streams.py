@@ -9,10 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from sqlalchemy.exc import DatabaseError
 
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http.streams import BACKLOG, Stream, StreamResponse, Streams, encode, greeting
 from nanny_ops.errors import Unavailable
 from nanny_ops.protocol.clock import micros
@@ -48,9 +48,9 @@ class Listener:
 
 def log(database: Database, subject: str, number: int) -> Any:
     return database.write(
-        lambda tx: events.log(
+        lambda tx: event_store.log(
             tx,
-            team_id=teams.DEFAULT,
+            team_id=team_store.DEFAULT,
             topic="patch_operations",
             subject=subject,
             kind="create",

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.investigations import kind as investigation
-from nanny_ops.control.investigations import transcripts as transcript
+from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.action import Approvals
 from nanny_ops.control.investigations.investigator import Answer, Investigator, Turn
 from nanny_ops.control.investigations.model import ModelAdvisor
@@ -21,9 +21,9 @@ from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.llm.chain import ModelChain
 from nanny_ops.control.llm.provider import Completion, Prompt
 from nanny_ops.control.llm.scripted import ScriptedProvider
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.settings import Settings
@@ -61,7 +61,7 @@ class Site:
         self.received: list[DiagnosticStep] = []
         self.write = database.write_now
         build(database, now)
-        self.write(lambda tx: agents.change(tx, AGENT.id, features=list(FEATURES)))
+        self.write(lambda tx: agent_store.change(tx, AGENT.id, features=list(FEATURES)))
         self.configure()
 
     def configure(self, model: Model | None = None, **values: Any) -> None:
@@ -77,7 +77,7 @@ class Site:
 
     def place(self, **fields: Any) -> str:
         request = InvestigationRequest(**{"agent_id": AGENT.id, "issue": "Uploads are failing", **fields})
-        return self.write(lambda tx: order.place(tx, PERSON, "investigation", request, "", self.now))[0].id
+        return self.write(lambda tx: order_service.place(tx, PERSON, "investigation", request, "", self.now))[0].id
 
     async def turn(self, key: str, previous: Answer | None = None) -> Answer:
         if previous is None:
@@ -97,10 +97,12 @@ class Site:
         return self.get(key)
 
     def get(self, key: str) -> Investigation:
-        return self.write(lambda tx: investigation.KIND.to_detail(tx, investigation.get(tx, PERSON, key), self.now))
+        return self.write(
+            lambda tx: investigation_kind.KIND.to_detail(tx, investigation_kind.get(tx, PERSON, key), self.now)
+        )
 
-    def transcript(self, key: str) -> transcript.Transcript:
-        return self.write(lambda tx: transcript.load(tx, investigation.get(tx, PERSON, key)))
+    def transcript(self, key: str) -> transcripts.Transcript:
+        return self.write(lambda tx: transcripts.load(tx, investigation_kind.get(tx, PERSON, key)))
 
-    def orders(self, kind: str | None = None) -> list[Operation]:
-        return self.write(lambda tx: operations.page(tx, kind, [TEAM], 100, 0))[0]
+    def orders(self, kind: str | None = None) -> list[StoredOrder]:
+        return self.write(lambda tx: order_store.page(tx, kind, [TEAM], 100, 0))[0]

@@ -4,12 +4,12 @@ from functools import partial
 
 import pytest
 
-from nanny_ops.control.accounts import users as people
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
-from nanny_ops.control.accounts.store import user_store as users
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.orders import order_service
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.investigation import ProposedAction
 from tests.fakes.model import machine_output
@@ -40,7 +40,7 @@ def operator(site: Site) -> Person:
 
 
 def account(site: Site, role: str) -> Person:
-    return site.write(lambda tx: as_person(tx, people.add(tx, f"{role}@example.com", role, "hash", site.now)))
+    return site.write(lambda tx: as_person(tx, users.add(tx, f"{role}@example.com", role, "hash", site.now)))
 
 
 def approve(site: Site, person: Person, key: str, number: int) -> ProposedAction:
@@ -69,7 +69,7 @@ async def test_a_playbook_needs_an_admin_and_runs_on_the_target_alone(site: Site
     for person, number, error in refused:
         with pytest.raises(error):
             approve(site, person, key, number)
-    site.write(lambda tx: agents.change(tx, AGENT.id, primary_ip="192.0.2.5"))
+    site.write(lambda tx: agent_store.change(tx, AGENT.id, primary_ip="192.0.2.5"))
     await site.run(approve(site, admin, key, 4).check_id)
     [run] = site.orders("playbook")
     assert (site.get(key).actions[3].order_id, run.request["limit"]) == (run.id, ["pve1"])
@@ -78,7 +78,7 @@ async def test_a_playbook_needs_an_admin_and_runs_on_the_target_alone(site: Site
 async def test_an_unconfirmed_action_is_dropped(site: Site, operator: Person) -> None:
     key = (await site.run()).id
     check = approve(site, operator, key, 2).check_id
-    site.write(lambda tx: order.cancel(tx, operator, check, site.now))
+    site.write(lambda tx: order_service.cancel(tx, operator, check, site.now))
     assert "did not complete" in site.get(key).actions[1].reason
 
     site.machine = partial(machine_output, full=False)
@@ -90,7 +90,7 @@ async def test_an_unconfirmed_action_is_dropped(site: Site, operator: Person) ->
     assert "does not propose" in site.get(key).actions[1].reason
 
     site.machine, check = machine_output, approve(site, operator, key, 2).check_id
-    site.write(lambda tx: users.change(tx, operator.id, disabled=True))
+    site.write(lambda tx: user_store.change(tx, operator.id, disabled=True))
     await site.run(check)
     assert "disabled" in site.get(key).actions[1].reason
     assert (site.get(key).actions[1].state, site.orders("reboot")) == ("dropped", [])

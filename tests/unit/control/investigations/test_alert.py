@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.investigations import alert
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.investigations import alert as investigation_alert
+from nanny_ops.control.orders import order_service
 from nanny_ops.protocol.alert import Alert, AlertResult
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.investigations.site import AGENT, Site
@@ -15,12 +15,14 @@ from tests.unit.control.investigations.site import AGENT, Site
 def fire(site: Site, labels: dict[str, str], **fields: Any) -> AlertResult:
     firing = Alert(labels={"alertname": "DiskFull", **labels}, **fields)
     return site.write(
-        lambda tx: alert.receive(tx, PERSON, firing, alert.find_targets(tx, PERSON), site.settings, site.now)
+        lambda tx: investigation_alert.receive(
+            tx, PERSON, firing, investigation_alert.find_targets(tx, PERSON), site.settings, site.now
+        )
     )
 
 
 def test_labels_name_the_target(site: Site) -> None:
-    site.write(lambda tx: agents.change(tx, AGENT.id, all_ips=["2001:db8::1"]))
+    site.write(lambda tx: agent_store.change(tx, AGENT.id, all_ips=["2001:db8::1"]))
     cases = [
         ({"id": "lxc/100", "instance": "pve1:9221"}, "lxc:100"),
         ({"instance": "WEB1.example.com:9100"}, "lxc:100"),
@@ -43,7 +45,7 @@ def test_an_alert_about_a_cluster_selects_no_machine(site: Site) -> None:
 
 def test_a_repeated_alert_starts_nothing_but_a_new_one_does(site: Site) -> None:
     first = fire(site, {"vmid": "100"}, annotations={"summary": "97 %" * 1000}).investigation_id
-    site.write(lambda tx: order.cancel(tx, PERSON, first, site.now))
+    site.write(lambda tx: order_service.cancel(tx, PERSON, first, site.now))
     assert fire(site, {"vmid": "100"}, annotations={"summary": "98 %"}).investigation_id == first
     assert fire(site, {"vmid": "100"}, startsAt="2026-01-31T03:00:00Z").started
 
@@ -54,6 +56,6 @@ def test_each_skipped_alert_has_a_reason(site: Site) -> None:
     assert "No agent reaches" in fire(site, {"instance": "100.64.0.1:9100"}).reason
     assert "is stopped" in fire(site, {"guest": "db1"}).reason
     assert site.orders() == []
-    for _ in range(alert.MAX_OPEN):
+    for _ in range(investigation_alert.MAX_OPEN):
         site.place()
     assert "open investigations" in fire(site, {"vmid": "100"}).reason

@@ -3,7 +3,7 @@
 from datetime import timedelta
 from typing import Any
 
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.investigations import context
 from nanny_ops.protocol.clock import micros
 from tests.unit.control.batch_site import TEAM
@@ -12,8 +12,10 @@ from tests.unit.control.investigations.site import Site
 
 async def test_only_relevant_changes_are_in_the_diagnosis(site: Site) -> None:
     def happen(kind: str, target: str, detail: dict[str, Any], cluster: str = "c1", days: int = 0) -> None:
-        place, at = change.Place(TEAM, cluster, cluster, ""), micros(site.now - timedelta(days=days))
-        site.write(lambda tx: change.emit(tx, place, [change.Change(kind, target, node="pve1", detail=detail)], at))
+        place, at = fleet_events.Place(TEAM, cluster, cluster, ""), micros(site.now - timedelta(days=days))
+        site.write(
+            lambda tx: fleet_events.emit(tx, place, [fleet_events.Change(kind, target, node="pve1", detail=detail)], at)
+        )
 
     happen("guest.started", "lxc/100", {}, days=8)
     happen("guest.started", "lxc/100", {}, cluster="other")

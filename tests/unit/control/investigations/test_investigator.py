@@ -10,8 +10,7 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.investigations.investigator import GRACE, Turn
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import leases, order_service
 from nanny_ops.errors import (
     BadRequest,
     Conflict,
@@ -82,7 +81,7 @@ async def test_a_restart_while_the_model_works(site: Site) -> None:
 
 async def test_a_late_answer_does_not_undo_a_cancellation(site: Site) -> None:
     key, model, agent = await waiting_for_model(site)
-    site.write(lambda tx: order.cancel(tx, PERSON, key, site.now))
+    site.write(lambda tx: order_service.cancel(tx, PERSON, key, site.now))
     model.awake.set()
     with pytest.raises(Conflict, match="cancelled"):
         await agent
@@ -102,7 +101,7 @@ async def test_a_silent_agent_leaves_a_partial_diagnosis(site: Site) -> None:
 
 async def test_turns_of_others_are_refused(site: Site) -> None:
     key = site.place(vmid=100)
-    site.write(lambda tx: lease.acknowledge(tx, AGENT, key, Ack(state="running", claim="c"), site.now))
+    site.write(lambda tx: leases.acknowledge(tx, AGENT, key, Ack(state="running", claim="c"), site.now))
     for who, error in ((PERSON, Fenced), (HostAgent("a2", TEAM, "pve2"), Forbidden), (AGENT, BadRequest)):
         with pytest.raises(error):  # a shell would run a guest's commands on the host
             await site.investigator.run_turn(who, key, Turn("Debian", 0, uses_shell=True))

@@ -3,9 +3,9 @@
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.investigations import kind as investigation
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.investigation import InvestigationReport, InvestigationRequest
@@ -16,20 +16,20 @@ OWN = InvestigationRequest(agent_id=AGENT.id, issue="It is slow\0 today")
 
 
 def test_only_what_others_ask_for_is_sent(site: Site) -> None:
-    own, placed = site.write(lambda tx: investigation.create_own(tx, AGENT, OWN, site.now)), site.place()
-    assert [event.payload["record"]["id"] for event in site.write(lambda tx: events.after(tx, 0, 10))] == [placed]
-    assert [item.record["id"] for item in site.write(lambda tx: operations.open_for(tx, AGENT))] == [placed]
+    own, placed = site.write(lambda tx: investigation_kind.create_own(tx, AGENT, OWN, site.now)), site.place()
+    assert [event.payload["record"]["id"] for event in site.write(lambda tx: event_store.after(tx, 0, 10))] == [placed]
+    assert [item.record["id"] for item in site.write(lambda tx: lifecycle.open_for(tx, AGENT))] == [placed]
     assert "\0" not in site.get(own.id).issue
 
 
 def test_an_agent_speaks_for_itself_only(site: Site) -> None:
     with pytest.raises(Forbidden):
-        site.write(lambda tx: investigation.create_own(tx, HostAgent("a2", TEAM, "pve2"), OWN, site.now))
+        site.write(lambda tx: investigation_kind.create_own(tx, HostAgent("a2", TEAM, "pve2"), OWN, site.now))
 
 
 def test_the_target_fixes_the_scope(site: Site) -> None:
     records = [
-        investigation.KIND.to_record(site.transcript(site.place(vmid=vmid)).operation) for vmid in ("", 100, 106)
+        investigation_kind.KIND.to_record(site.transcript(site.place(vmid=vmid)).operation) for vmid in ("", 100, 106)
     ]
     assert [record.scope for record in records] == [
         Scope(),
@@ -51,8 +51,8 @@ def test_impossible_requests_reach_no_machine(site: Site) -> None:
 
 async def test_one_that_is_not_started_in_time_expires(site: Site) -> None:
     key = site.place()
-    site.now += investigation.KIND.lifetime
+    site.now += investigation_kind.KIND.lifetime
     with pytest.raises(Conflict, match="expired"):
         await site.turn(key)
-    late, new = site.write(lambda tx: investigation.report(tx, AGENT, key, InvestigationReport(), site.now))
+    late, new = site.write(lambda tx: investigation_kind.report(tx, AGENT, key, InvestigationReport(), site.now))
     assert (late.status, new) == ("expired", False)

@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.investigations import trigger as triggers
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.investigations import trigger
+from nanny_ops.control.orders import order_service
 from nanny_ops.protocol.clock import micros
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.investigations.site import AGENT, Site
@@ -14,14 +14,12 @@ def test_tagged_targets_are_investigated_in_turn_once_per_interval(site: Site) -
     site.configure(investigation_schedule_hours=6, investigation_schedule_tag="prod")
 
     def tick() -> list[str]:
-        site.write(lambda tx: agents.change(tx, AGENT.id, tags=["prod"], last_seen=micros(site.now)))
+        site.write(lambda tx: agent_store.change(tx, AGENT.id, tags=["prod"], last_seen=micros(site.now)))
         site.write(
-            lambda tx: triggers.place(
-                tx, list(triggers.scheduled(tx, site.settings, site.now)), site.settings, site.now
-            )
+            lambda tx: trigger.place(tx, list(trigger.scheduled(tx, site.settings, site.now)), site.settings, site.now)
         )
-        started = site.write(lambda tx: triggers.open_investigations(tx, AGENT.id))
-        site.write(lambda tx: [order.cancel(tx, PERSON, operation.id, site.now) for operation in started])
+        started = site.write(lambda tx: trigger.open_investigations(tx, AGENT.id))
+        site.write(lambda tx: [order_service.cancel(tx, PERSON, operation.id, site.now) for operation in started])
         return [operation.target for operation in started]
 
     for _ in range(2):

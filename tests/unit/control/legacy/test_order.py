@@ -8,56 +8,67 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.legacy import action, metrics, order
+from nanny_ops.control.legacy import action, metrics
+from nanny_ops.control.legacy import order as legacy_order
 from nanny_ops.control.legacy.metrics import LegacyMetrics, LegacySystem
-from nanny_ops.control.orders import lifecycle as operations
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.order_kind import record_of as record
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import options
-from nanny_ops.control.scripts.store import script_store as scripts
+from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.patch import PackageChange, PatchRequest
 
-AGENT = HostAgent("agent-1", teams.DEFAULT, "pve1", dialect=NANNYAGENT)
-OTHER = HostAgent("agent-2", teams.DEFAULT, "pve2", dialect=NANNYAGENT)
+AGENT = HostAgent("agent-1", team_store.DEFAULT, "pve1", dialect=NANNYAGENT)
+OTHER = HostAgent("agent-2", team_store.DEFAULT, "pve2", dialect=NANNYAGENT)
 ASKED = {"mode": "apply", "timeout_seconds": 60, "exclude": [], "only": [], "security_only": False, "script_args": ""}
 
 
-def operation(now: datetime, **asked: Any) -> Operation:
+def operation(now: datetime, **asked: Any) -> StoredOrder:
     at = micros(now)
-    placed = Operation(
-        "patch-1", teams.DEFAULT, AGENT.id, "patch", "pending", "host", {**ASKED, **asked}, "user-1", at, at, at + 10**9
+    placed = StoredOrder(
+        "patch-1",
+        team_store.DEFAULT,
+        AGENT.id,
+        "patch",
+        "pending",
+        "host",
+        {**ASKED, **asked},
+        "user-1",
+        at,
+        at,
+        at + 10**9,
     )
     return replace(placed, script_id="apt-0123456789abcdef")
 
 
-def script(script_id: str, now: datetime) -> scripts.Script:
-    return scripts.Script(script_id, None, "apt", "", b"#!/bin/sh\n", "0" * 64, True, [], micros(now))
+def script(script_id: str, now: datetime) -> script_store.Script:
+    return script_store.Script(script_id, None, "apt", "", b"#!/bin/sh\n", "0" * 64, True, [], micros(now))
 
 
 @pytest.fixture
-def placed(database: Database, now: datetime) -> Operation:
+def placed(database: Database, now: datetime) -> StoredOrder:
     for agent in (AGENT, OTHER):
-        row = agents.Agent(
+        row = agent_store.Agent(
             agent.id, agent.team_id, "pve1", "debian", "debian", "1", "", "6", "linux", [], "active", micros(now)
         )
-        database.write_now(lambda tx, row=row: agents.add(tx, row))
-    return database.write_now(lambda tx: operations.create(tx, operation(now)))
+        database.write_now(lambda tx, row=row: agent_store.add(tx, row))
+    return database.write_now(lambda tx: lifecycle.create(tx, operation(now)))
 
 
 def test_fetching_its_script_begins_an_order_and_only_that(
-    database: Database, placed: Operation, now: datetime
+    database: Database, placed: StoredOrder, now: datetime
 ) -> None:
     right, wrong = script(placed.script_id or "", now), script("other-1", now)
 
-    def fetch(agent: HostAgent, name: str, what: scripts.Script) -> None:
-        database.write_now(lambda tx: order.start(tx, agent, name, what, now))
+    def fetch(agent: HostAgent, name: str, what: script_store.Script) -> None:
+        database.write_now(lambda tx: legacy_order.start(tx, agent, name, what, now))
 
     for agent, name, what, error in (
         (AGENT, placed.id, wrong, ValidationFailed),
@@ -71,31 +82,35 @@ def test_fetching_its_script_begins_an_order_and_only_that(
     fetch(AGENT, placed.id, right)  # the first answer may have been lost
     present = _present(database)
     assert (present.status, present.started_at) == ("running", micros(now))
-    assert not order.never_started(present)
+    assert not legacy_order.never_started(present)
 
 
-def test_an_order_that_ended_is_not_begun(database: Database, placed: Operation, now: datetime) -> None:
-    database.write_now(lambda tx: operations.cancel(tx, placed, "no", now))
+def test_an_order_that_ended_is_not_begun(database: Database, placed: StoredOrder, now: datetime) -> None:
+    database.write_now(lambda tx: lifecycle.cancel(tx, placed, "no", now))
     with pytest.raises(Conflict):
-        database.write_now(lambda tx: order.start(tx, AGENT, placed.id, script(placed.script_id or "", now), now))
-    assert order.never_started(_present(database))
+        database.write_now(
+            lambda tx: legacy_order.start(tx, AGENT, placed.id, script(placed.script_id or "", now), now)
+        )
+    assert legacy_order.never_started(_present(database))
 
 
-def _present(database: Database) -> Operation:
-    found = database.read_now(lambda tx: store.find(tx, "patch-1"))
+def _present(database: Database) -> StoredOrder:
+    found = database.read_now(lambda tx: order_store.find(tx, "patch-1"))
     assert found is not None
     return found
 
 
 @pytest.mark.parametrize("kind", ["update", "prune", "os"])
 def test_an_order_that_the_dialect_has_no_word_for_is_not_sent(kind: str) -> None:
-    assert order.to_legacy({"kind": kind, "id": "x", "status": "pending"}) is None
+    assert legacy_order.to_legacy({"kind": kind, "id": "x", "status": "pending"}) is None
 
 
 def test_events_that_an_earlier_release_has_stored_name_no_kind(now: datetime) -> None:
     sent = record(operation(now))
-    assert order.to_legacy({name: value for name, value in sent.items() if name != "kind"}) == order.to_legacy(sent)
-    kinds = [order.guess_kind({name: ""}) for name in ("requested_at", "user_prompt", "mode", "release_id")]
+    assert legacy_order.to_legacy(
+        {name: value for name, value in sent.items() if name != "kind"}
+    ) == legacy_order.to_legacy(sent)
+    kinds = [legacy_order.guess_kind({name: ""}) for name in ("requested_at", "user_prompt", "mode", "release_id")]
     assert kinds == ["reboot", "investigation", "patch", None]
 
 
@@ -112,7 +127,7 @@ def test_events_that_an_earlier_release_has_stored_name_no_kind(now: datetime) -
     ],
 )
 def test_an_order_is_one_argument_or_is_not_told(now: datetime, asked: dict[str, Any], argument: str | None) -> None:
-    told = order.to_legacy(record(operation(now, **asked)))
+    told = legacy_order.to_legacy(record(operation(now, **asked)))
     request = PatchRequest(agent_id=AGENT.id, mode="apply", **asked)
     if argument is None:
         assert told is None
@@ -128,7 +143,7 @@ def test_an_order_is_one_argument_or_is_not_told(now: datetime, asked: dict[str,
 
 def test_an_investigation_has_every_field_of_theirs() -> None:
     told = {"id": "inv-1", "agent_id": "agent-1", "user_prompt": "why", "status": "pending", "priority": "low"}
-    assert order.to_legacy({**told, "created_at": "2026-01-01T00:00:00.000Z"}) == {
+    assert legacy_order.to_legacy({**told, "created_at": "2026-01-01T00:00:00.000Z"}) == {
         **told,
         "collectionId": "investigations",
         "collectionName": "investigations",
@@ -172,7 +187,7 @@ def test_nothing_is_made_up_for_a_reading(now: datetime) -> None:
 def test_results_say_no_more_than_they_know(
     code: str, listed: list[PackageChange] | None, told: tuple[bool, str, int]
 ) -> None:
-    found = order.to_result("patch-1", code, listed)
+    found = legacy_order.to_result("patch-1", code, listed)
     assert (found.success, found.outcome, len(found.package_list)) == told
     assert found.exit_code == int(code)
 
@@ -180,7 +195,7 @@ def test_results_say_no_more_than_they_know(
 @pytest.mark.parametrize("code", ["", "one", "1.5", "1e3", "99999999999", "٣"])
 def test_an_exit_code_is_a_number(code: str) -> None:
     with pytest.raises(ValidationFailed):
-        order.to_result("patch-1", code, None)
+        legacy_order.to_result("patch-1", code, None)
 
 
 @pytest.mark.parametrize(
@@ -189,6 +204,6 @@ def test_an_exit_code_is_a_number(code: str) -> None:
 )
 def test_health_is_told_in_their_words(now: datetime, status: str, silence: int, health: str) -> None:
     seen = micros(now) - silence * 1_000_000
-    row = agents.Agent("a", "t", "h", "debian", "debian", "1", "", "6", "linux", [], status, 0, last_seen=seen)
+    row = agent_store.Agent("a", "t", "h", "debian", "debian", "1", "", "6", "linux", [], status, 0, last_seen=seen)
     assert action.to_status(row, now)["health"] == health
     assert action.to_legacy(replace(row, last_seen=None), now)["last_seen"] == ""

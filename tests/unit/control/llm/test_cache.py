@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from nanny_ops.control.accounts.store import team_store as team
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.llm import cache as llm_cache
 from nanny_ops.control.llm.cache import ModelCache
@@ -51,7 +51,7 @@ async def test_equal_requests_on_two_control_planes_ask_once(cache: ModelCache, 
 
 
 async def test_prompt_team_model_and_age_separate_answers(cache: ModelCache, now: datetime) -> None:
-    await cache.database.write(lambda tx: team.add(tx, "team-b", "b", 0))
+    await cache.database.write(lambda tx: team_store.add(tx, "team-b", "b", 0))
     assert [(await ask(cache)).cached for _ in range(2)] == [False, True]
     assert not (await ask(cache, "How?")).cached
     assert not (await ask(cache, team_id="team-b")).cached

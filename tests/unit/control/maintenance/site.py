@@ -9,8 +9,8 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.maintenance import kind as maintenance
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.maintenance import kind as maintenance_kind
+from nanny_ops.control.orders import order_service
 from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceAction, MaintenanceRequest
 from tests.fakes.simulated_fleet import Job, SimulatedFleet
@@ -39,21 +39,23 @@ class Nodes(SimulatedFleet):
         node = job.machine.name
         cluster = next((other for other in self.others if node in other.nodes), self.cluster)
         result = replace(cluster.answer(node, job.order.request), claim="c")
-        order.end(tx, HostAgent(node, TEAM, node), job.order.id, result, self.now)
+        order_service.end(tx, HostAgent(node, TEAM, node), job.order.id, result, self.now)
 
     def patch(self, *names: str, schedule_id: str = "", **fields: Any) -> None:
         request = msgspec.convert({"nodes": names, "policy": {"mode": "apply"}, **fields}, MaintenanceRequest)
         started = self.database.write_now(
-            lambda tx: maintenance.start(tx, PERSON, request, self.now, schedule_id=schedule_id)
+            lambda tx: maintenance_kind.start(tx, PERSON, request, self.now, schedule_id=schedule_id)
         )
         self.key = started.id
 
     def do(self, action: MaintenanceAction, *, force: bool = False) -> None:
-        self.database.write_now(lambda tx: maintenance.act(tx, PERSON, self.key, action, self.now, force=force))
+        self.database.write_now(lambda tx: maintenance_kind.act(tx, PERSON, self.key, action, self.now, force=force))
 
     def after(self, seconds: float = 7200) -> Maintenance:
         self.run(seconds)
-        return maintenance.KIND.to_response(self.database.read_now(lambda tx: order.get(tx, PERSON, self.key)))
+        return maintenance_kind.KIND.to_response(
+            self.database.read_now(lambda tx: order_service.get(tx, PERSON, self.key))
+        )
 
     def reach(self, step: str) -> None:
         """Let time pass until the first node is in the middle of a step."""

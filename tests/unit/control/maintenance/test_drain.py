@@ -3,8 +3,8 @@
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.maintenance import drain
 from nanny_ops.errors import Conflict
 from nanny_ops.machine.policy import Policy, report
@@ -15,7 +15,7 @@ __all__ = ["nodes"]
 
 
 def test_an_older_agent_is_refused(nodes: Nodes) -> None:
-    nodes.database.write_now(lambda tx: agents.change(tx, "pve2", features=["reboot"]))
+    nodes.database.write_now(lambda tx: agent_store.change(tx, "pve2", features=["reboot"]))
     with pytest.raises(Conflict, match="pve2 cannot drain its node; update it"):
         nodes.patch("pve1", "pve2")
 
@@ -23,7 +23,7 @@ def test_an_older_agent_is_refused(nodes: Nodes) -> None:
 def test_a_guest_outside_the_policy_of_the_last_node_stops_the_first(nodes: Nodes) -> None:
     allowed = Policy(operations=frozenset({"patch", "reboot", drain.KIND.name}), targets=frozenset({"host"}))
     agent = HostAgent("pve2", TEAM, "pve2")
-    nodes.database.write_now(lambda tx: policy.ingest(tx, agent, report(allowed, "policy.toml"), nodes.now))
+    nodes.database.write_now(lambda tx: policies.ingest(tx, agent, report(allowed, "policy.toml"), nodes.now))
     nodes.patch("pve1", "pve2")
     assert "does not allow the target 101" in nodes.after().reason
     assert nodes.changes() == []

@@ -17,8 +17,8 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as operation
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.lab.pve.state.availability import HaGroup, HaResource, HaRule
 from nanny_ops.lab.pve.state.job import Replication
@@ -48,13 +48,13 @@ class Site(Nodes):
         node, pve = job.machine.name, self.pve
         self.before_job(node, job.order.request.get("action", job.kind))
         if job.kind == "drain":
-            cancel, latest = pve.job(node) / "cancel", operation.find(tx, job.order.id)
+            cancel, latest = pve.job(node) / "cancel", order_store.find(tx, job.order.id)
             if latest and latest.status == "cancelled":
                 pve.before_request = lambda method, _path: cancel.touch() if method == "POST" else None
             done = execute(pve.job(node), msgspec.convert(job.order.request, DrainSpec), pve.access(node))
             cancel.unlink(missing_ok=True)
             result = DrainResult(outcome=done.outcome, reason=done.reason, reading=done.reading, claim="c")
-            order.end(tx, HostAgent(node, TEAM, node), job.order.id, result, self.now)
+            order_service.end(tx, HostAgent(node, TEAM, node), job.order.id, result, self.now)
         else:
             super().finish(tx, job)
         pve.before_request = lambda _method, _path: None

@@ -4,8 +4,8 @@ from typing import Any, get_args
 
 import pytest
 
-from nanny_ops.control.maintenance import kind as maintenance
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.maintenance import kind as maintenance_kind
+from nanny_ops.control.orders import order_service
 from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.maintenance import NodeStep
@@ -43,7 +43,7 @@ def test_an_abort_that_cannot_bring_a_guest_home_halts_until_it_is_forced(nodes:
     nodes.patch("pve1")
     nodes.reach("patch")
     nodes.cluster.stuck.add(100)
-    nodes.database.write_now(lambda tx: order.cancel(tx, PERSON, nodes.key, nodes.now))
+    nodes.database.write_now(lambda tx: order_service.cancel(tx, PERSON, nodes.key, nodes.now))
     assert nodes.after().state == "halted"
     nodes.do("abort", force=True)
     assert "HA maintenance mode of pve1, and its guests: 100" in nodes.after().reason
@@ -54,7 +54,7 @@ def test_an_abort_that_cannot_bring_a_guest_home_halts_until_it_is_forced(nodes:
 def test_a_guest_is_not_moved_while_it_is_patched(nodes: Nodes) -> None:
     nodes.machines["web1"].seconds = 400
     request = PatchRequest(agent_id="pve1", vmid=100, mode="apply")
-    nodes.database.write_now(lambda tx: order.place(tx, PERSON, "patch", request, "", nodes.now))
+    nodes.database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", nodes.now))
     nodes.patch("pve1")
     nodes.run(390)
     assert (nodes.changes("pve1"), nodes.after().outcome) == ([], "ok")
@@ -63,7 +63,7 @@ def test_a_guest_is_not_moved_while_it_is_patched(nodes: Nodes) -> None:
 def test_a_schedule_can_end_the_time_early(nodes: Nodes) -> None:
     nodes.patch("pve1", "pve2", schedule_id="s")
     nodes.reach("evacuate")
-    nodes.database.write_now(lambda tx: maintenance.set_deadline(tx, nodes.key, nodes.now, nodes.now))
+    nodes.database.write_now(lambda tx: maintenance_kind.set_deadline(tx, nodes.key, nodes.now, nodes.now))
     assert (nodes.after().outcome, nodes.changes()) == ("blocked", ["evacuate", "restore"])
 
 

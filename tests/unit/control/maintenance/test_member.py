@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes, nodes
 
@@ -58,7 +58,7 @@ def test_two_members_that_would_go_down_together_block_the_plan(
 ) -> None:
     make_service(nodes, guest, guest)
     if guest.get("ha"):  # only an outdated agent leaves them to the HA manager
-        nodes.database.write_now(lambda tx: agents.change(tx, "pve1", features=["drain", "reboot"]))
+        nodes.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=["drain", "reboot"]))
     nodes.patch("pve1", **ALLOWED)
     ended = nodes.after()
     assert (ended.outcome, nodes.changes()) == ("blocked", [])

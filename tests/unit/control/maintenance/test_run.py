@@ -5,9 +5,9 @@ from datetime import timedelta
 from sqlalchemy import select
 
 from nanny_ops.control.db.tables.core import events
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.maintenance import store
-from nanny_ops.control.schedules import metrics as rollout_metrics
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.schedules import metrics as schedule_metrics
 from nanny_ops.protocol.clock import stamp
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes, nodes
@@ -16,7 +16,7 @@ __all__ = ["nodes"]
 
 
 def busy(nodes: Nodes) -> set[str]:
-    return nodes.database.read_now(lambda tx: store.busy_scopes(tx, TEAM))
+    return nodes.database.read_now(lambda tx: maintenance_store.busy_scopes(tx, TEAM))
 
 
 def test_every_transition_is_an_event(nodes: Nodes) -> None:
@@ -25,13 +25,13 @@ def test_every_transition_is_an_event(nodes: Nodes) -> None:
     nodes.do("pause")
     nodes.do("resume")
     assert (nodes.after().state, busy(nodes)) == ("halted", {"main"})
-    exported = nodes.database.read_now(lambda tx: rollout_metrics.exposition(tx, PERSON)).decode()
+    exported = nodes.database.read_now(lambda tx: schedule_metrics.exposition(tx, PERSON)).decode()
     assert f'nanny_maintenance_halted{{maintenance="{nodes.key}",team="default"}} 1.0' in exported
     nodes.do("abort")
     assert (nodes.after().state, busy(nodes)) == ("aborted", set())
     query = select(events.c.kind).where(events.c.kind.like("maintenance.%"))
     kinds = nodes.database.read_now(lambda tx: list(tx.connection.execute(query).scalars()))
-    documented = [kind for kind in change.KINDS if kind.startswith("maintenance.")]
+    documented = [kind for kind in fleet_events.KINDS if kind.startswith("maintenance.")]
     assert sorted(kinds) == sorted(documented + ["maintenance.step"] * 8)
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.maintenance import step as maintenance_step
+from nanny_ops.control.maintenance import step
 from nanny_ops.protocol.drain import Gate
 from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes, nodes
 
@@ -16,7 +16,7 @@ def test_one_node_after_the_other(nodes: Nodes) -> None:
     nodes.patch("pve2", "pve1")
     ended = nodes.after()
     assert (ended.outcome, nodes.changes(), nodes.begun("reboot")) == ("ok", CHANGES * 2, ["pve2", "pve1"])
-    assert (nodes.cluster.guests, ended.nodes[0].orders.keys()) == (HOMES, maintenance_step.ACTIVITY.keys())
+    assert (nodes.cluster.guests, ended.nodes[0].orders.keys()) == (HOMES, step.ACTIVITY.keys())
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,10 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.notifications import outbox, store, target
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.notifications import outbox
+from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.notification import NotificationRequest
@@ -27,15 +29,20 @@ class Site:
     def add(self, **fields: Any) -> None:
         request = NotificationRequest(name="hook", url=f"{self.hook.url}/private", **fields)
         endpoint = Endpoint("webhook", self.hook.url, request.url)
-        self.target_id = self.database.write_now(lambda tx: target.create(tx, ADMIN, request, endpoint, self.now)).id
+        self.target_id = self.database.write_now(
+            lambda tx: notification_target.create(tx, ADMIN, request, endpoint, self.now)
+        ).id
 
     def emit(self, kind: str, about: str = "lxc/101", team_id: str = TEAM, **detail: Any) -> None:
-        place, event = change.Place(team_id, "", None, ""), change.Change(kind, about, detail=detail)
-        self.database.write_now(lambda tx: change.emit(tx, place, [event], micros(self.now)))
+        place, event = fleet_events.Place(team_id, "", None, ""), fleet_events.Change(kind, about, detail=detail)
+        self.database.write_now(lambda tx: fleet_events.emit(tx, place, [event], micros(self.now)))
 
     def queued(self) -> list[dict[str, Any]]:
         self.database.write_now(lambda tx: outbox.collect(tx, self.target_id, self.now))
-        return [item.message for item in self.database.read_now(lambda tx: store.pending(tx, self.target_id, 100))]
+        return [
+            item.message
+            for item in self.database.read_now(lambda tx: notification_store.pending(tx, self.target_id, 100))
+        ]
 
     async def deliver(self) -> bool:
         self.queued()

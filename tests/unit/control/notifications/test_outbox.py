@@ -2,7 +2,8 @@
 
 from datetime import timedelta
 
-from nanny_ops.control.notifications import outbox, target
+from nanny_ops.control.notifications import outbox
+from nanny_ops.control.notifications import target as notification_target
 from tests.unit.control.notifications.conftest import ADMIN, Site
 
 
@@ -26,7 +27,7 @@ async def test_rejected_and_day_old_messages_fail_until_they_are_retried(site: S
         site.hook.status, site.now = status, site.now + timedelta(hours=hours)
         await site.deliver()
         assert len(site.queued()) == left
-    assert site.database.write_now(lambda tx: target.retry(tx, ADMIN, "hook", site.now)).pending == 2
+    assert site.database.write_now(lambda tx: notification_target.retry(tx, ADMIN, "hook", site.now)).pending == 2
 
 
 async def test_the_lease_of_a_dead_control_plane_lapses(site: Site) -> None:

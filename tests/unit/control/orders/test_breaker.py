@@ -8,20 +8,18 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import audit_store, team_store
 from nanny_ops.control.db.database import Database, sqlite_url
-from nanny_ops.control.events import fleet_events as change
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders import breaker as service
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store import order_store as rows
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders import breaker, lifecycle
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.operation import Outcome, Status
 from tests.unit.control.orders.test_capacity import began, claimed
 from tests.unit.control.orders.test_leases import FAR, OPERATOR, VIEWER, Plane, filled
 
-PAUSE = service.Pause().pause
+PAUSE = breaker.Pause().pause
 
 
 @pytest.fixture
@@ -35,7 +33,7 @@ def plane(tmp_path: Path, empty_store: Path, now: datetime) -> Iterator[Plane]:
 def batched(plane: Plane, number: int) -> str:
     """Place an order of a batch on the node that stands alone."""
     placed = plane.place(FAR, f"lxc:{number}")
-    plane.database.write_now(lambda tx: rows.change(tx, placed, batch_id="batch-1"))
+    plane.database.write_now(lambda tx: order_store.change(tx, placed, batch_id="batch-1"))
     return placed
 
 
@@ -44,7 +42,7 @@ def fail(plane: Plane, outcome: Outcome = Outcome.AGENT_ERROR) -> None:
     placed = plane.place(FAR, "lxc:999")
     assert began(plane, placed, FAR)
     plane.database.write_now(
-        lambda tx: operations.move(
+        lambda tx: lifecycle.move(
             tx, plane.row(placed), Status.FAILED, plane.now, outcome=outcome.value, reason="r", held_until=None
         )
     )
@@ -88,16 +86,16 @@ def test_a_person_resumes_a_node(plane: Plane) -> None:
     for _ in range(3):
         fail(plane)
     waiting = batched(plane, 1)
-    shown = plane.database.read_now(lambda tx: service.paused_nodes(tx, [FAR.id], service.Pause(), plane.now))
+    shown = plane.database.read_now(lambda tx: breaker.paused_nodes(tx, [FAR.id], breaker.Pause(), plane.now))
     assert (shown[FAR.id].failures, shown[FAR.id].trial) == (3, False)
     with pytest.raises(Forbidden):
-        plane.database.write_now(lambda tx: service.resume(tx, VIEWER, FAR.id, plane.now))
+        plane.database.write_now(lambda tx: breaker.resume(tx, VIEWER, FAR.id, plane.now))
     with pytest.raises(NotFound):
-        plane.database.write_now(lambda tx: service.resume(tx, _stranger(), FAR.id, plane.now))
+        plane.database.write_now(lambda tx: breaker.resume(tx, _stranger(), FAR.id, plane.now))
     for _ in range(2):
-        plane.database.write_now(lambda tx: service.resume(tx, OPERATOR, FAR.id, plane.now))
+        plane.database.write_now(lambda tx: breaker.resume(tx, OPERATOR, FAR.id, plane.now))
     assert began(plane, waiting, FAR)
-    assert plane.database.read_now(lambda tx: service.paused_nodes(tx, [FAR.id], service.Pause(), plane.now)) == {}
+    assert plane.database.read_now(lambda tx: breaker.paused_nodes(tx, [FAR.id], breaker.Pause(), plane.now)) == {}
 
 
 def _stranger() -> Person:
@@ -106,20 +104,22 @@ def _stranger() -> Person:
 
 def test_the_team_of_a_row_is_its_agents(plane: Plane) -> None:
     fail(plane)
-    found = plane.database.read_now(lambda tx: service.store.get(tx, FAR.id))
+    found = plane.database.read_now(lambda tx: breaker.breaker_store.get(tx, FAR.id))
     assert found is not None
-    assert (found.team_id, found.failures) == (teams.DEFAULT, 1)
+    assert (found.team_id, found.failures) == (team_store.DEFAULT, 1)
 
 
 def told(plane: Plane) -> list[tuple[str, str, str]]:
     """Return what people were told of nodes that rest: kind, object, and who ended it."""
-    found = plane.database.read_now(lambda tx: events.after(tx, 0, 999, subject=change.subject(teams.DEFAULT)))
+    found = plane.database.read_now(
+        lambda tx: event_store.after(tx, 0, 999, subject=fleet_events.subject(team_store.DEFAULT))
+    )
     rows = [(one.kind, one.payload["record"]) for one in found]
     return [(kind, record["object"], record["detail"].get("by", "")) for kind, record in rows if kind != "patch.ended"]
 
 
 def swept(plane: Plane) -> int:
-    return len(plane.database.write_now(lambda tx: service.sweep(tx, service.Pause(), plane.now)))
+    return len(plane.database.write_now(lambda tx: breaker.sweep(tx, breaker.Pause(), plane.now)))
 
 
 def test_people_are_told_once_that_a_node_rests_and_who_has_ended_it(plane: Plane) -> None:
@@ -128,10 +128,10 @@ def test_people_are_told_once_that_a_node_rests_and_who_has_ended_it(plane: Plan
     assert (swept(plane), told(plane)) == (0, [])
     fail(plane)
     assert [swept(plane), swept(plane)] == [1, 0]
-    assert plane.database.read_now(service.store.open_count) == 1
+    assert plane.database.read_now(breaker.breaker_store.open_count) == 1
     fail(plane)
     assert swept(plane) == 0, "a trial that failed is no new rest"
-    plane.database.write_now(lambda tx: service.resume(tx, OPERATOR, FAR.id, plane.now))
+    plane.database.write_now(lambda tx: breaker.resume(tx, OPERATOR, FAR.id, plane.now))
     node = "node/far"
     assert told(plane) == [("node.resting", node, ""), ("node.resumed", node, OPERATOR.id)]
     for _ in range(3):
@@ -141,6 +141,6 @@ def test_people_are_told_once_that_a_node_rests_and_who_has_ended_it(plane: Plan
     assert began(plane, good, FAR)
     claimed(plane, good, FAR)
     assert told(plane)[2:] == [("node.resting", node, ""), ("node.resumed", node, good)]
-    assert plane.database.read_now(service.store.open_count) == 0
-    asked = audit.Filter(teams=None, action="agent.rest")
-    assert plane.database.read_now(lambda tx: audit.page(tx, asked, 9, 0))[1] == 2
+    assert plane.database.read_now(breaker.breaker_store.open_count) == 0
+    asked = audit_store.Filter(teams=None, action="agent.rest")
+    assert plane.database.read_now(lambda tx: audit_store.page(tx, asked, 9, 0))[1] == 2

@@ -9,15 +9,14 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database, sqlite_url
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.fleet.store.storage_store import Storage
-from nanny_ops.control.orders import leases as lease
+from nanny_ops.control.orders import leases
 from nanny_ops.control.orders.capacity import MAX_DELAY, Bounds
 from nanny_ops.control.orders.leases import QUEUE_HOLD
-from nanny_ops.control.orders.store import order_store as rows
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Later
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from tests.unit.control import batch_site
@@ -36,7 +35,7 @@ def plane(tmp_path: Path, empty_store: Path, now: datetime) -> Iterator[Plane]:
 
 def ask(plane: Plane, operation_id: str, agent: HostAgent = ONE, bounds: Bounds = BOUNDS) -> AckAnswer | Later:
     ack = Ack(state="running", claim=f"claim-{operation_id}")
-    reply = plane.database.write_now(lambda tx: lease.acknowledge(tx, agent, operation_id, ack, plane.now, bounds))
+    reply = plane.database.write_now(lambda tx: leases.acknowledge(tx, agent, operation_id, ack, plane.now, bounds))
     said = reply.answer or reply.wait
     assert said is not None
     return said
@@ -104,11 +103,11 @@ def test_protected_guests_of_one_storage_have_a_bound_of_their_own(plane: Plane)
         for vmid, disk in disks.items()
     ]  # fmt: skip
     seen = [_storage("shared", shared=True), _storage("local", shared=False)]
-    plane.database.write_now(lambda tx: (inventory.add_guests(tx, guests), storage.put(tx, seen, [])))
+    plane.database.write_now(lambda tx: (inventory_store.add_guests(tx, guests), storage_store.put(tx, seen, [])))
     placed = {vmid: plane.place(target=f"lxc:{vmid}") for vmid in (1, 2, 3)}
     for one in placed.values():
         asked = {**plane.row(one).request, "protect": "require-snapshot"}
-        plane.database.write_now(lambda tx, one=one, asked=asked: rows.change(tx, one, request=asked))
+        plane.database.write_now(lambda tx, one=one, asked=asked: order_store.change(tx, one, request=asked))
     wide = replace(BOUNDS, node=9, cluster=9)
     assert isinstance(ask(plane, placed[1], bounds=wide), AckAnswer)
     assert isinstance(ask(plane, placed[2], bounds=wide), Later)
@@ -118,6 +117,6 @@ def test_protected_guests_of_one_storage_have_a_bound_of_their_own(plane: Plane)
 
 def _storage(name: str, *, shared: bool) -> Storage:
     return Storage(
-        name, teams.DEFAULT, "cluster-1", "cluster-1", "one", name, "zfspool", "available", shared, "rootdir", 0, 1,
+        name, team_store.DEFAULT, "cluster-1", "cluster-1", "one", name, "zfspool", "available", shared, "rootdir", 0, 1,
         ONE.id, 0, 0,
     )  # fmt: skip

@@ -7,13 +7,12 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.chat.store import run_store as runs
+from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.orders import jobs as job
+from nanny_ops.control.orders import jobs
 from nanny_ops.control.orders.executor import LEASE, STARTS, Executor, JobHandler
-from nanny_ops.control.orders.store import job_store as jobs
-from nanny_ops.control.orders.store import order_store as operations
+from nanny_ops.control.orders.store import job_store, order_store
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from tests.unit.control.chat.site import SETTINGS, place
 from tests.unit.control.conftest import NOW
@@ -22,8 +21,8 @@ Make = Callable[[], Executor]
 RUNNING: list[str] = []
 
 
-async def perform(claimed: job.Job) -> dict[str, Any]:
-    if (await claimed.database.read(lambda tx: runs.get_state(tx, claimed.order.id)))["question"] == "crash":
+async def perform(claimed: jobs.Job) -> dict[str, Any]:
+    if (await claimed.database.read(lambda tx: run_store.get_state(tx, claimed.order.id)))["question"] == "crash":
         raise KeyError("secret")
     RUNNING.append(claimed.order.id)
     try:
@@ -56,7 +55,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 def starts(database: Database) -> list[int]:
-    return [item.lease_token for item in database.read_now(lambda tx: jobs.list_open(tx, ["run"]))]
+    return [item.lease_token for item in database.read_now(lambda tx: job_store.list_open(tx, ["run"]))]
 
 
 async def test_one_job_runs_for_each_target_up_to_the_limit(database: Database, make: Make) -> None:
@@ -92,9 +91,9 @@ async def test_stopping_releases_jobs_at_once(database: Database, make: Make) ->
 
 async def test_a_defect_or_too_many_starts_fail_one_job(database: Database, make: Make) -> None:
     broken, fatal = place(database, text="crash"), place(database)
-    database.write_now(lambda tx: operations.change(tx, fatal.id, lease_token=STARTS))
+    database.write_now(lambda tx: order_store.change(tx, fatal.id, lease_token=STARTS))
     make().start()
     await until(lambda: not starts(database))
-    first, second = database.read_now(lambda tx: [runs.get(tx, run.id).answer["error"] for run in (broken, fatal)])
+    first, second = database.read_now(lambda tx: [run_store.get(tx, run.id).answer["error"] for run in (broken, fatal)])
     assert "secret" not in first["message"]
     assert (second["code"], second["details"]) == ("AGENT_EXECUTION_FAILED", {"reason": "restart"})

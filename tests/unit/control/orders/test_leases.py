@@ -8,18 +8,15 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import audit_store, team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
 from nanny_ops.control.db.tables.proxmox import clusters
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.orders import leases as service
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import result
 from nanny_ops.errors import Conflict, Fenced, Forbidden, Later, LeaseHeld, NotFound, TargetBusy
 from nanny_ops.protocol.clock import micros
@@ -28,9 +25,9 @@ from nanny_ops.protocol.patch import ResultMetadata
 from tests.unit.control.orders.test_lifecycle import order
 from tests.unit.control.sqlite_store import with_store
 
-ONE, TWO, FAR = (HostAgent(f"agent-{name}", teams.DEFAULT, name) for name in ("one", "two", "far"))
-OPERATOR = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
-VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {teams.DEFAULT: "viewer"})
+ONE, TWO, FAR = (HostAgent(f"agent-{name}", team_store.DEFAULT, name) for name in ("one", "two", "far"))
+OPERATOR = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
+VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {team_store.DEFAULT: "viewer"})
 FOREIGNER = Person("user-3", "other@example.com", "other", False, {"team-other": "operator"})
 
 
@@ -47,13 +44,13 @@ class Plane:
         self.placed += 1
         made = order(self.now + timedelta(seconds=self.placed), f"patch-{self.placed}", agent)
         vmid = int(target.partition(":")[2]) if ":" in target else None
-        self.database.write_now(lambda tx: operations.create(tx, replace(made, target=target, vmid=vmid)))
+        self.database.write_now(lambda tx: lifecycle.create(tx, replace(made, target=target, vmid=vmid)))
         return made.id
 
     def ask(self, operation_id: str, claim: str = "", agent: HostAgent = ONE) -> AckAnswer | Later:
         """Ask to begin."""
         ack = Ack(state="running", claim=claim)
-        reply = self.database.write_now(lambda tx: service.acknowledge(tx, agent, operation_id, ack, self.now))
+        reply = self.database.write_now(lambda tx: leases.acknowledge(tx, agent, operation_id, ack, self.now))
         said = reply.answer or reply.wait
         assert said is not None
         return said
@@ -62,24 +59,24 @@ class Plane:
         """Ask to begin, be allowed to, and return the lease."""
         said = self.ask(operation_id, claim, agent)
         assert isinstance(said, AckAnswer)
-        assert (said.status, said.proceed, said.lease_seconds) == ("running", True, service.LEASE)
+        assert (said.status, said.proceed, said.lease_seconds) == ("running", True, leases.LEASE)
         return said.lease
 
-    def ends(self, operation_id: str, agent: HostAgent = ONE, receipt: str = "r", **said: object) -> Operation:
+    def ends(self, operation_id: str, agent: HostAgent = ONE, receipt: str = "r", **said: object) -> StoredOrder:
         """Report a success."""
         metadata = ResultMetadata(operation_id=operation_id, success=True, **said)  # type: ignore[arg-type]
         taken = self.database.write_now(lambda tx: result.ingest(tx, agent, operation_id, metadata, receipt, self.now))
         return taken.operation
 
-    def row(self, operation_id: str) -> Operation:
+    def row(self, operation_id: str) -> StoredOrder:
         """Return an operation as it is stored."""
-        found = self.database.read_now(lambda tx: store.find(tx, operation_id))
+        found = self.database.read_now(lambda tx: order_store.find(tx, operation_id))
         assert found is not None
         return found
 
     def told(self, topic: str) -> list[tuple[str, str]]:
         """Return kind and id of every event on a topic."""
-        found = self.database.read_now(lambda tx: events.after(tx, 0, 100))
+        found = self.database.read_now(lambda tx: event_store.after(tx, 0, 100))
         return [(event.kind, event.payload["record"]["id"]) for event in found if event.topic == topic]
 
 
@@ -93,16 +90,16 @@ def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
 def filled(database: Database, now: datetime) -> Plane:
     facts = {"cluster_id": "c", "cluster_name": "c", "nodes": 2, "quorate": 1, "version": 1, "body": {}}
     facts |= {"created_at": 0, "updated_at": 0, "reported_by": "x"}
-    database.write_now(lambda tx: teams.ensure_default(tx, micros(now)))
+    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now)))
     database.write_now(
-        lambda tx: tx.connection.execute(clusters.insert().values(id="cluster-1", team_id=teams.DEFAULT, **facts))
+        lambda tx: tx.connection.execute(clusters.insert().values(id="cluster-1", team_id=team_store.DEFAULT, **facts))
     )
     for agent in (ONE, TWO, FAR):
-        row = agents.Agent(
+        row = agent_store.Agent(
             agent.id, agent.team_id, agent.hostname, "debian", "debian", "1", "", "6.8", "linux", [], "active", 0
         )
         joined = replace(row, cluster_pk=None if agent is FAR else "cluster-1")
-        database.write_now(lambda tx, joined=joined: agents.add(tx, joined))
+        database.write_now(lambda tx, joined=joined: agent_store.add(tx, joined))
     return Plane(database, now)
 
 
@@ -112,7 +109,7 @@ def test_the_same_claim_gets_the_same_lease_and_another_waits(plane: Plane) -> N
     for claim in ("other", ""):
         waits = plane.ask(placed, claim)
         assert isinstance(waits, LeaseHeld)
-        assert 0 < int(waits.headers["Retry-After"]) <= service.CLAIM_RETRY
+        assert 0 < int(waits.headers["Retry-After"]) <= leases.CLAIM_RETRY
     assert plane.row(placed).claim == "mine"
 
 
@@ -120,9 +117,9 @@ def test_the_same_claim_gets_the_same_lease_and_another_waits(plane: Plane) -> N
 def test_a_lapsed_lease_is_never_given_on_and_its_holders_late_result_is_true(plane: Plane) -> None:
     placed = plane.place()
     lease = plane.begins(placed, "mine")
-    plane.now += timedelta(seconds=service.LEASE)
+    plane.now += timedelta(seconds=leases.LEASE)
     reply = plane.database.write_now(
-        lambda tx: service.acknowledge(tx, ONE, placed, Ack(state="running", claim="other"), plane.now)
+        lambda tx: leases.acknowledge(tx, ONE, placed, Ack(state="running", claim="other"), plane.now)
     )
     assert reply.ended is not None
     assert reply.answer is not None
@@ -155,10 +152,10 @@ def test_an_agent_that_knows_no_leases_is_served(plane: Plane) -> None:
         assert isinstance(said, AckAnswer)
         assert (said.proceed, said.lease) == (True, 0)
     assert isinstance(plane.ask(placed, "late claim"), LeaseHeld)
-    answer = plane.database.write_now(lambda tx: service.renew(tx, ONE, placed, Renew(lease=0), plane.now))
+    answer = plane.database.write_now(lambda tx: leases.renew(tx, ONE, placed, Renew(lease=0), plane.now))
     assert (answer.proceed, plane.row(placed).lease_until) == (True, None)
     plane.now += timedelta(hours=1)
-    assert plane.database.write_now(lambda tx: service.mark_expired(tx, plane.now)) == []
+    assert plane.database.write_now(lambda tx: leases.mark_expired(tx, plane.now)) == []
     assert plane.ends(placed).status == "completed"
 
 
@@ -166,24 +163,23 @@ def test_an_agent_that_knows_no_leases_is_served(plane: Plane) -> None:
 def test_silence_is_told_once_and_ends_with_the_next_word(plane: Plane) -> None:
     placed = plane.place()
     lease = plane.begins(placed, "mine")
-    plane.now += timedelta(seconds=service.LEASE - 1)
+    plane.now += timedelta(seconds=leases.LEASE - 1)
     assert (
-        plane.database.write_now(lambda tx: service.renew(tx, ONE, placed, Renew(lease=lease), plane.now)).lease
-        == lease
+        plane.database.write_now(lambda tx: leases.renew(tx, ONE, placed, Renew(lease=lease), plane.now)).lease == lease
     )
-    plane.now += timedelta(seconds=service.LEASE - 1)
-    assert plane.database.write_now(lambda tx: service.mark_expired(tx, plane.now)) == []
+    plane.now += timedelta(seconds=leases.LEASE - 1)
+    assert plane.database.write_now(lambda tx: leases.mark_expired(tx, plane.now)) == []
     plane.now += timedelta(seconds=1)
     for ids in ([placed], []):
-        silent = plane.database.write_now(lambda tx: service.mark_expired(tx, plane.now))
+        silent = plane.database.write_now(lambda tx: leases.mark_expired(tx, plane.now))
         assert [one.id for one in silent] == ids
-    assert patch.to_response(plane.row(placed)).silent_since is not None
+    assert patch_kind.to_response(plane.row(placed)).silent_since is not None
     with pytest.raises(Fenced):
-        plane.database.write_now(lambda tx: service.renew(tx, ONE, placed, Renew(lease=lease + 1), plane.now))
-    plane.database.write_now(lambda tx: service.renew(tx, ONE, placed, Renew(lease=lease), plane.now))
-    assert patch.to_response(plane.row(placed)).silent_since is None
-    assert plane.told(service.TOPIC) == [("lease_lapsed", placed), ("lease_renewed", placed)]
-    noted = plane.database.read_now(lambda tx: audit.after(tx, audit.Filter(None, object=placed), 0))
+        plane.database.write_now(lambda tx: leases.renew(tx, ONE, placed, Renew(lease=lease + 1), plane.now))
+    plane.database.write_now(lambda tx: leases.renew(tx, ONE, placed, Renew(lease=lease), plane.now))
+    assert patch_kind.to_response(plane.row(placed)).silent_since is None
+    assert plane.told(leases.TOPIC) == [("lease_lapsed", placed), ("lease_renewed", placed)]
+    noted = plane.database.read_now(lambda tx: audit_store.after(tx, audit_store.Filter(None, object=placed), 0))
     assert [row.action for row in noted] == ["patch.create", "lease.lapsed", "lease.renewed"]
 
 
@@ -194,28 +190,28 @@ def test_what_is_remarked_while_it_runs_is_the_reason_until_it_is_taken_back(pla
     reasons = []
     for remark in ("It is silent.", "It is silent.", ""):
         said = Renew(lease=lease, remark=remark)
-        plane.database.write_now(lambda tx, said=said: service.renew(tx, ONE, placed, said, plane.now))
+        plane.database.write_now(lambda tx, said=said: leases.renew(tx, ONE, placed, said, plane.now))
         reasons.append(plane.row(placed).reason)
     assert reasons == ["It is silent.", "It is silent.", ""]
-    assert plane.told(service.TOPIC) == [("remark", placed), ("remark", placed)]
+    assert plane.told(leases.TOPIC) == [("remark", placed), ("remark", placed)]
 
 
 def test_a_cancelled_run_keeps_its_target_until_it_is_known_to_be_over(plane: Plane) -> None:
     placed, other = plane.place(), plane.place()
     lease = plane.begins(placed, "mine")
     plane.database.write_now(
-        lambda tx: operations.cancel(tx, store.find(tx, placed) or order(plane.now), "x", plane.now)
+        lambda tx: lifecycle.cancel(tx, order_store.find(tx, placed) or order(plane.now), "x", plane.now)
     )
     assert isinstance(plane.ask(other, "b"), TargetBusy)
-    answer = plane.database.write_now(lambda tx: service.renew(tx, ONE, placed, Renew(lease=lease), plane.now))
+    answer = plane.database.write_now(lambda tx: leases.renew(tx, ONE, placed, Renew(lease=lease), plane.now))
     assert (answer.status, answer.proceed) == ("cancelled", False)
     said = plane.ask(placed, "mine")
     assert isinstance(said, AckAnswer)
     assert not said.proceed
     plane.begins(other, "b")
     assert isinstance(plane.ask(plane.place(), "c"), TargetBusy)
-    plane.now += timedelta(seconds=60) + service.REPORT_GRACE + timedelta(seconds=1)
-    assert other in [one.id for one in plane.database.write_now(lambda tx: operations.sweep(tx, plane.now))]
+    plane.now += timedelta(seconds=60) + leases.REPORT_GRACE + timedelta(seconds=1)
+    assert other in [one.id for one in plane.database.write_now(lambda tx: lifecycle.sweep(tx, plane.now))]
 
 
 def test_a_person_releases_the_target_of_a_run_whose_agent_is_lost(plane: Plane) -> None:
@@ -224,20 +220,22 @@ def test_a_person_releases_the_target_of_a_run_whose_agent_is_lost(plane: Plane)
     assert isinstance(plane.ask(other, "b"), TargetBusy)
     assert plane.row(other).reason == f"It waits: {placed} comes first on lxc:100."
 
-    def release(tx: Tx, who: Person = OPERATOR) -> Operation:
-        return patch.release(tx, who, placed, plane.now)
+    def release(tx: Tx, who: Person = OPERATOR) -> StoredOrder:
+        return patch_kind.release(tx, who, placed, plane.now)
 
     with pytest.raises(Conflict, match="cancel it before"):
         plane.database.write_now(release)
-    plane.database.write_now(lambda tx: orders.cancel(tx, OPERATOR, placed, plane.now, "patch"))
-    assert patch.to_response(plane.row(placed)).holds_until is not None
+    plane.database.write_now(lambda tx: order_service.cancel(tx, OPERATOR, placed, plane.now, "patch"))
+    assert patch_kind.to_response(plane.row(placed)).holds_until is not None
     for stranger, error in ((VIEWER, Forbidden), (FOREIGNER, NotFound)):
         with pytest.raises(error):
             plane.database.write_now(lambda tx, who=stranger: release(tx, who))
     told = len(plane.told("patch_operations"))
-    assert [patch.to_response(plane.database.write_now(release)).holds_until for _ in range(2)] == [None, None]
+    assert [patch_kind.to_response(plane.database.write_now(release)).holds_until for _ in range(2)] == [None, None]
     assert plane.told("patch_operations")[told:] == [("create", other)]
-    noted = plane.database.read_now(lambda tx: audit.after(tx, audit.Filter(None, action="patch.release"), 0))
+    noted = plane.database.read_now(
+        lambda tx: audit_store.after(tx, audit_store.Filter(None, action="patch.release"), 0)
+    )
     assert [row.object for row in noted] == [placed]
     plane.begins(other, "b")
     assert plane.row(other).reason == ""
@@ -279,5 +277,5 @@ def test_who_does_not_ask_any_more_loses_its_place(plane: Plane) -> None:
     assert isinstance(plane.ask(silent, "b", TWO), TargetBusy)
     plane.ends(running, lease=lease)
     assert isinstance(plane.ask(patient, "c"), TargetBusy)
-    plane.now += timedelta(seconds=service.QUEUE_HOLD)
+    plane.now += timedelta(seconds=leases.QUEUE_HOLD)
     plane.begins(patient, "c")

@@ -9,9 +9,9 @@ import pytest
 from nanny_ops.control.activity.event import page
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.fleet_events import subject
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.lifecycle import QUIET, emit_end
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Kind
@@ -22,7 +22,7 @@ from tests.unit.control.batch_site import PERSON, TEAM
 def test_an_end_is_told_with_what_a_follow_up_needs(database: Database, now: datetime) -> None:
     batch_site.build(database, now)
     at = micros(now)
-    order = Operation(
+    order = StoredOrder(
         "patch-1", TEAM, "a1", "patch", "completed", "lxc:100", {"mode": "apply"}, "user-1", at, at, at, outcome="ok"
     )  # fmt: skip
     daily, host = replace(order, id="patch-2", created_by="survey"), replace(order, id="patch-3", target="host")
@@ -32,7 +32,7 @@ def test_an_end_is_told_with_what_a_follow_up_needs(database: Database, now: dat
             emit_end(tx, one, now)
 
     database.write_now(end)
-    found = database.read_now(lambda tx: events.after(tx, 0, 100, subjects=[subject(TEAM)]))
+    found = database.read_now(lambda tx: event_store.after(tx, 0, 100, subjects=[subject(TEAM)]))
     records = [one.payload["record"] for one in found]
     assert [(one["kind"], one["object"], one["node"]) for one in records] == [
         ("patch.ended", "lxc/100", "pve1"),
@@ -49,7 +49,7 @@ def test_an_end_is_told_with_what_a_follow_up_needs(database: Database, now: dat
 def test_the_end_of_every_kind_is_found_by_it(database: Database, now: datetime, kind: str) -> None:
     batch_site.build(database, now)
     at = micros(now)
-    order = Operation("order-1", TEAM, "a1", kind, "completed", "host", {}, "user-1", at, at, at, outcome="ok")
+    order = StoredOrder("order-1", TEAM, "a1", kind, "completed", "host", {}, "user-1", at, at, at, outcome="ok")
     database.write_now(lambda tx: emit_end(tx, order, now))
     for wanted, number in ((kind, 1), (f"{kind}.ended", 1), ("guest", 0)):
         assert database.read_now(lambda tx, wanted=wanted: page(tx, PERSON, 9, 0, wanted, "", 0))[1] == number

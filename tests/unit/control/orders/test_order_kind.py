@@ -6,12 +6,12 @@ from typing import Any, cast
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.order_kind import OrderKind
 from nanny_ops.control.orders.order_kind import record_of as record
-from nanny_ops.control.orders.store.order_store import ID_PREFIXES, Operation
+from nanny_ops.control.orders.store.order_store import ID_PREFIXES, StoredOrder
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResult
@@ -21,8 +21,8 @@ from tests.unit.control import batch_site
 AT = 1_767_225_600_000_000
 
 
-def operation(kind: str, request: dict[str, Any], **more: Any) -> Operation:
-    return Operation(
+def operation(kind: str, request: dict[str, Any], **more: Any) -> StoredOrder:
+    return StoredOrder(
         id="op-1", team_id="team-1", agent_id="agent-1", kind=kind, status="pending", request=request,
         created_by="user-1", created_at=AT, updated_at=AT, expires_at=AT, **{"target": "host", **more},
     )  # fmt: skip
@@ -88,7 +88,7 @@ def test_by_default_an_agent_runs_a_script_of_the_team(database: Database, now: 
     upload = ScriptUpload(name="shout", content="#!/bin/sh\n")
     script, _ = database.write_now(lambda tx: scripts.add(tx, person, upload, now))
     request = OrderRequest(agent_id="a1", vmid=100, script_id=script.id, args=["hello"])
-    [agent] = database.read_now(lambda tx: agents.get_many(tx, ["a1"])).values()
+    [agent] = database.read_now(lambda tx: agent_store.get_many(tx, ["a1"])).values()
     with pytest.raises(Conflict, match="does not support"):
         database.read_now(lambda tx: kind.draft(tx, person, agent, request, now))
     able = replace(agent, features=["patch"])

@@ -7,10 +7,9 @@ import pytest
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import order_service as service
+from nanny_ops.control.orders import leases, order_service
 from nanny_ops.control.orders.order_kind import Draft
-from nanny_ops.control.orders.store import order_store as rows
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Ack
@@ -28,39 +27,39 @@ ASKED = {"reason": "r", "timeout_seconds": 60}
 
 def test_who_may_order_see_and_take_back(database: Database, now: datetime) -> None:
     batch_site.build(database, now)
-    agent = database.read_now(lambda tx: service.get_agent(tx, PERSON, "a1"))
+    agent = database.read_now(lambda tx: order_service.get_agent(tx, PERSON, "a1"))
     for who, wrong in ((VIEWER, Forbidden), (STRANGER, NotFound)):
         with pytest.raises(wrong):
-            database.read_now(lambda tx, who=who: service.get_agent(tx, who, "a1"))
+            database.read_now(lambda tx, who=who: order_service.get_agent(tx, who, "a1"))
     request = RebootRequest(agent_id="a1")
     with pytest.raises(Conflict, match="revoked"):
         database.read_now(
-            lambda tx: service.draft(tx, PERSON, "reboot", replace(agent, status="revoked"), request, now)
+            lambda tx: order_service.draft(tx, PERSON, "reboot", replace(agent, status="revoked"), request, now)
         )
     draft = Draft(target="host", spec=ASKED)
-    made = service.build("reboot", agent, draft, PERSON.id, now + timedelta(hours=1), now)
-    database.write_now(lambda tx: rows.add(tx, made))
+    made = order_service.build("reboot", agent, draft, PERSON.id, now + timedelta(hours=1), now)
+    database.write_now(lambda tx: order_store.add(tx, made))
     with pytest.raises(NotFound, match="no update"):
-        database.read_now(lambda tx: service.get(tx, PERSON, made.id, "update"))
+        database.read_now(lambda tx: order_service.get(tx, PERSON, made.id, "update"))
     with pytest.raises(NotFound, match="no update"):
-        database.read_now(lambda tx: service.get_own(tx, AGENT, made.id, "update"))
+        database.read_now(lambda tx: order_service.get_own(tx, AGENT, made.id, "update"))
     begins = Ack(state="running", claim="c")
-    database.write_now(lambda tx: lease.acknowledge(tx, AGENT, made.id, begins, now))
+    database.write_now(lambda tx: leases.acknowledge(tx, AGENT, made.id, begins, now))
     with pytest.raises(Conflict, match="no longer be cancelled"):
-        database.write_now(lambda tx: service.cancel(tx, PERSON, made.id, now))
+        database.write_now(lambda tx: order_service.cancel(tx, PERSON, made.id, now))
     result = RebootResult(outcome="ok", reason="done", before="a", after="b", claim="c")
-    ended, new = database.write_now(lambda tx: service.end(tx, AGENT, made.id, result, now))
+    ended, new = database.write_now(lambda tx: order_service.end(tx, AGENT, made.id, result, now))
     assert (new, ended.status, ended.result) == (True, "completed", {"before": "a", "after": "b"})
     late = replace(result, outcome="sulked")
-    again, new = database.write_now(lambda tx: service.end(tx, AGENT, made.id, late, now))
+    again, new = database.write_now(lambda tx: order_service.end(tx, AGENT, made.id, late, now))
     assert (new, again.outcome) == (False, "ok")
     with pytest.raises(NotFound, match="takes such a result"):
-        database.write_now(lambda tx: service.end(tx, AGENT, made.id, OrderResult(outcome="ok"), now))
+        database.write_now(lambda tx: order_service.end(tx, AGENT, made.id, OrderResult(outcome="ok"), now))
 
 
 def test_an_order_lapses_within_a_month(database: Database, now: datetime) -> None:
-    assert service.parse_expiry("", now, timedelta(hours=2)) == now + timedelta(hours=2)
-    assert service.parse_expiry(stamp(now + timedelta(days=30)), now, timedelta()) == now + timedelta(days=30)
+    assert order_service.parse_expiry("", now, timedelta(hours=2)) == now + timedelta(hours=2)
+    assert order_service.parse_expiry(stamp(now + timedelta(days=30)), now, timedelta()) == now + timedelta(days=30)
     for wrong in (stamp(now), stamp(now + timedelta(days=31)), "soon"):
         with pytest.raises(ValidationFailed, match="expires_at"):
-            service.parse_expiry(wrong, now, timedelta())
+            order_service.parse_expiry(wrong, now, timedelta())

@@ -4,18 +4,17 @@ from datetime import datetime, timedelta
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import audit_store, team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import output
 from nanny_ops.errors import Forbidden
 
-OPERATOR = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
-VIEWER = Person("user-2", "v@example.com", "v", False, {teams.DEFAULT: "viewer", "other": "admin"})
+OPERATOR = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
+VIEWER = Person("user-2", "v@example.com", "v", False, {team_store.DEFAULT: "viewer", "other": "admin"})
 
 
 class Printed:
-    id, team_id, created_by = "patch-1", teams.DEFAULT, "user-author"
+    id, team_id, created_by = "patch-1", team_store.DEFAULT, "user-author"
 
 
 def admit(database: Database, person: Person, now: datetime, or_author: bool = True) -> bool:
@@ -23,7 +22,7 @@ def admit(database: Database, person: Person, now: datetime, or_author: bool = T
 
 
 def readers(database: Database) -> list[tuple[str, str]]:
-    rows, _ = database.read_now(lambda tx: audit.page(tx, audit.Filter(teams=None), 50, 0))
+    rows, _ = database.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None), 50, 0))
     return [(row.name, row.token_id) for row in rows if row.action == "log.read"]
 
 

@@ -7,13 +7,11 @@ import pytest
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.proxmox import reporters
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders import relocation as service
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.orders import leases, order_service, relocation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.inventory import UNNAMED
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest
@@ -27,18 +25,18 @@ def site(database: Database, now: datetime) -> Database:
     return database
 
 
-def placed(site: Database, now: datetime, vmid: str = "100") -> Operation:
+def placed(site: Database, now: datetime, vmid: str = "100") -> StoredOrder:
     request = PatchRequest(agent_id="a1", mode="apply", vmid=vmid)
-    return site.write_now(lambda tx: orders.place(tx, PERSON, "patch", request, "", now))[0]
+    return site.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", now))[0]
 
 
-def moved(site: Database, now: datetime, **values: object) -> list[Operation]:
-    site.write_now(lambda tx: inventory.mark_guests(tx, ["guest-100"], **values))
-    return site.write_now(lambda tx: service.sweep(tx, now))
+def moved(site: Database, now: datetime, **values: object) -> list[StoredOrder]:
+    site.write_now(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], **values))
+    return site.write_now(lambda tx: relocation.sweep(tx, now))
 
 
-def row(site: Database, operation: Operation) -> Operation:
-    found = site.read_now(lambda tx: operations.get(tx, operation.id, "patch", [TEAM]))
+def row(site: Database, operation: StoredOrder) -> StoredOrder:
+    found = site.read_now(lambda tx: order_store.get(tx, operation.id, "patch", [TEAM]))
     assert found is not None
     return found
 
@@ -46,20 +44,20 @@ def row(site: Database, operation: Operation) -> Operation:
 def test_an_order_stays_with_an_agent_whose_node_is_unknown(site: Database, now: datetime) -> None:
     order = placed(site, now)
     site.write_now(lambda tx: tx.connection.execute(reporters.update().values(node=UNNAMED)))
-    assert site.write_now(lambda tx: service.sweep(tx, now)) == []
+    assert site.write_now(lambda tx: relocation.sweep(tx, now)) == []
     assert (row(site, order).agent_id, row(site, order).status) == ("a1", "pending")
 
 
 def test_the_order_goes_to_the_agent_of_the_new_node(site: Database, now: datetime) -> None:
     order = placed(site, now)
-    assert site.write_now(lambda tx: service.sweep(tx, now)) == []
+    assert site.write_now(lambda tx: relocation.sweep(tx, now)) == []
     assert moved(site, now, node="pve2") == []
     assert (row(site, order).agent_id, row(site, order).status) == ("a2", "pending")
-    told = [one for one in site.read_now(lambda tx: events.after(tx, 0, 99)) if one.topic == "patch_operations"]
+    told = [one for one in site.read_now(lambda tx: event_store.after(tx, 0, 99)) if one.topic == "patch_operations"]
     assert [(one.subject, one.kind, one.payload["record"]["status"]) for one in told[-2:]] == [
         ("a1", "update", "cancelled"), ("a2", "create", "pending"),
     ]  # fmt: skip
-    assert site.write_now(lambda tx: service.sweep(tx, now)) == []
+    assert site.write_now(lambda tx: relocation.sweep(tx, now)) == []
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -68,9 +66,9 @@ def test_who_asks_to_begin_where_the_guest_is_no_more_is_told_no(
     site: Database, now: datetime, node: str, agent: str, status: str
 ) -> None:
     order = placed(site, now)
-    site.write_now(lambda tx: inventory.mark_guests(tx, ["guest-100"], node=node))
+    site.write_now(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], node=node))
     here, ack = HostAgent("a1", TEAM, "pve1"), Ack(state="running", claim="c")
-    reply = site.write_now(lambda tx: lease.acknowledge(tx, here, order.id, ack, now))
+    reply = site.write_now(lambda tx: leases.acknowledge(tx, here, order.id, ack, now))
     assert reply.answer is not None
     assert (reply.answer.proceed, reply.ended is not None) == (False, status == "failed")
     assert (row(site, order).agent_id, row(site, order).status) == (agent, status)
@@ -96,6 +94,6 @@ def test_what_has_begun_or_cannot_be_known_stays(site: Database, now: datetime) 
     assert moved(site, now, node="pve2", unknown_since=5) == []
     assert row(site, order).agent_id == "a1"
     agent, ack = HostAgent("a1", TEAM, "pve1"), Ack(state="running", claim="c")
-    site.write_now(lambda tx: lease.acknowledge(tx, agent, order.id, ack, now))
+    site.write_now(lambda tx: leases.acknowledge(tx, agent, order.id, ack, now))
     assert moved(site, now, unknown_since=None) == []
     assert (row(site, order).agent_id, row(site, order).status) == ("a1", "running")

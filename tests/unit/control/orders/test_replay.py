@@ -5,7 +5,7 @@ from datetime import datetime
 from sqlalchemy import event
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import channel_of
 from nanny_ops.control.orders.replay import Subscription, missed
 from nanny_ops.protocol.patch import PatchRequest
@@ -15,7 +15,7 @@ from tests.unit.control import batch_site
 def test_many_subscribers_share_their_statements(database: Database, now: datetime) -> None:
     batch_site.build(database, now)
     request = PatchRequest(agent_id="a1", mode="dry-run")
-    placed, _ = database.write_now(lambda tx: order.place(tx, batch_site.PERSON, "patch", request, "", now))
+    placed, _ = database.write_now(lambda tx: order_service.place(tx, batch_site.PERSON, "patch", request, "", now))
     topics, statements = [channel_of(placed)], []
     own = [Subscription("a1", topics, last_seen) for last_seen in (None, 0, 10**9)]
     others = [Subscription("a1", [], None), *(Subscription(f"a{number}", topics, None) for number in range(2, 99))]

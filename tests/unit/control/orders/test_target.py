@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 
 
 def find(database: Database, vmid: str | int, lxc_id: str = "") -> order_target.Target:
-    [agent] = database.read_now(lambda tx: agents.get_many(tx, ["a1"])).values()
+    [agent] = database.read_now(lambda tx: agent_store.get_many(tx, ["a1"])).values()
     return database.read_now(lambda tx: order_target.find(tx, agent, vmid, lxc_id))
 
 

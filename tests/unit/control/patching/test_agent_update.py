@@ -9,15 +9,13 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, sqlite_url
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import agent_update as service
-from nanny_ops.control.scripts.store import release_store as releases
+from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import agent_update
+from nanny_ops.control.scripts.store import release_store
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.dialect import NANNYAGENT
@@ -25,10 +23,10 @@ from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.update import UpdateRequest, UpdateResult
 from tests.unit.control.sqlite_store import with_store
 
-AGENT = HostAgent("agent-1", teams.DEFAULT, "pve1")
-OLD = HostAgent("agent-2", teams.DEFAULT, "pve2", dialect=NANNYAGENT)
-PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
-VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {teams.DEFAULT: "viewer"})
+AGENT = HostAgent("agent-1", team_store.DEFAULT, "pve1")
+OLD = HostAgent("agent-2", team_store.DEFAULT, "pve2", dialect=NANNYAGENT)
+PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
+VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {team_store.DEFAULT: "viewer"})
 RELEASE = "nanny-agent-2.0-0123456789abcdef"
 
 
@@ -38,37 +36,39 @@ class Plane:
     def __init__(self, database: Database, now: datetime) -> None:
         self.database, self.now = database, now
 
-    def place(self, person: Person = PERSON, agent: HostAgent = AGENT, **asked: Any) -> Operation:
+    def place(self, person: Person = PERSON, agent: HostAgent = AGENT, **asked: Any) -> StoredOrder:
         request = UpdateRequest(agent_id=agent.id, **asked)
-        return self.database.write_now(lambda tx: orders.place(tx, person, "update", request, "", self.now))[0]
+        return self.database.write_now(lambda tx: order_service.place(tx, person, "update", request, "", self.now))[0]
 
-    def begin(self, operation: Operation) -> lease.Reply:
+    def begin(self, operation: StoredOrder) -> leases.Reply:
         ack = Ack(state="running", claim="c1")
-        return self.database.write_now(lambda tx: lease.acknowledge(tx, AGENT, operation.id, ack, self.now))
+        return self.database.write_now(lambda tx: leases.acknowledge(tx, AGENT, operation.id, ack, self.now))
 
-    def report(self, operation: Operation, **said: Any) -> tuple[Operation, bool]:
+    def report(self, operation: StoredOrder, **said: Any) -> tuple[StoredOrder, bool]:
         result = UpdateResult(**{"outcome": "ok", "claim": "c1", **said})
-        return self.database.write_now(lambda tx: orders.end(tx, AGENT, operation.id, result, self.now, "update"))
+        return self.database.write_now(
+            lambda tx: order_service.end(tx, AGENT, operation.id, result, self.now, "update")
+        )
 
 
 @pytest.fixture
 def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
     database = Database(sqlite_url(with_store(tmp_path)))
-    database.write_now(lambda tx: teams.ensure_default(tx, micros(now)))
+    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now)))
     for who in (AGENT, OLD):
-        row = agents.Agent(
+        row = agent_store.Agent(
             who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", 0
         )
-        database.write_now(lambda tx, row=row, who=who: agents.add(tx, replace(row, dialect=who.dialect)))
-    release = releases.Release(RELEASE, teams.DEFAULT, "2.0", "0" * 64, 5, "user-1", micros(now))
-    database.write_now(lambda tx: releases.add(tx, release, [b"bytes"]))
+        database.write_now(lambda tx, row=row, who=who: agent_store.add(tx, replace(row, dialect=who.dialect)))
+    release = release_store.Release(RELEASE, team_store.DEFAULT, "2.0", "0" * 64, 5, "user-1", micros(now))
+    database.write_now(lambda tx: release_store.add(tx, release, [b"bytes"]))
     yield Plane(database, now)
     database.close()
 
 
 def test_an_order_names_the_newest_release_and_ends_with_the_agents_first_word(plane: Plane) -> None:
     placed = plane.place()
-    record = plane.database.read_now(lambda tx: operations.open_for(tx, AGENT))[0]
+    record = plane.database.read_now(lambda tx: lifecycle.open_for(tx, AGENT))[0]
     assert record.topic == "update_operations"
     assert record.record["release_id"] == RELEASE
     assert record.record["url"] == f"/api/releases/{RELEASE}/archive"
@@ -81,7 +81,7 @@ def test_an_order_names_the_newest_release_and_ends_with_the_agents_first_word(p
     assert (new, ended.status, ended.outcome) == (True, "failed", "rolled_back")
     again, new = plane.report(placed)
     assert (new, again.outcome) == (False, "rolled_back")
-    assert service.KIND.to_response(again).running_version == "1.0"
+    assert agent_update.KIND.to_response(again).running_version == "1.0"
     assert plane.place(force=True).request["force"]
 
 
@@ -93,14 +93,16 @@ def test_who_may_not_and_what_cannot(plane: Plane) -> None:
     with pytest.raises(NotFound):
         plane.place(release_id="none")
     with pytest.raises(NotFound):
-        plane.place(agent=HostAgent("nobody", teams.DEFAULT, "x"))
+        plane.place(agent=HostAgent("nobody", team_store.DEFAULT, "x"))
 
 
 def test_only_what_has_not_begun_can_be_taken_back(plane: Plane) -> None:
     placed = plane.place()
-    withdrawn, new = plane.database.write_now(lambda tx: orders.cancel(tx, PERSON, placed.id, plane.now, "update"))
+    withdrawn, new = plane.database.write_now(
+        lambda tx: order_service.cancel(tx, PERSON, placed.id, plane.now, "update")
+    )
     assert (new, withdrawn.status) == (True, "cancelled")
     begun = plane.place()
     plane.begin(begun)
     with pytest.raises(Conflict):
-        plane.database.write_now(lambda tx: orders.cancel(tx, PERSON, begun.id, plane.now, "update"))
+        plane.database.write_now(lambda tx: order_service.cancel(tx, PERSON, begun.id, plane.now, "update"))

@@ -8,11 +8,11 @@ import pytest
 from sqlalchemy import event
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.activity import event as events
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.activity import event as activity_event
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.patching import batches as service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import batches
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch, Select
@@ -35,12 +35,12 @@ def site(database: Database, now: datetime) -> Database:
 def place(
     site: Database, now: datetime, request: BatchRequest = ASKED, key: str = "", person: Person = PERSON
 ) -> tuple[PatchBatch, bool]:
-    planned = site.read_now(lambda tx: service.plan(tx, person, request, key, now))
+    planned = site.read_now(lambda tx: batches.plan(tx, person, request, key, now))
     if planned.dry:
-        return service.preview(planned), True
+        return batches.preview(planned), True
     if not planned.repeated:
-        planned = site.write_now(lambda tx: service.place(tx, planned, now))
-    return site.read_now(lambda tx: service.detail(tx, planned.batch)), not planned.repeated
+        planned = site.write_now(lambda tx: batches.place(tx, planned, now))
+    return site.read_now(lambda tx: batches.detail(tx, planned.batch)), not planned.repeated
 
 
 def test_each_target_gets_an_order_and_the_others_a_reason(site: Database, now: datetime) -> None:
@@ -50,7 +50,7 @@ def test_each_target_gets_an_order_and_the_others_a_reason(site: Database, now: 
         ("lxc:100", "web1", "a1"), ("lxc:101", "web2", "a2"),
     ]  # fmt: skip
     assert [(one.target, one.why) for one in batch.skipped] == [("lxc:102", "stopped")]
-    order = site.read_now(lambda tx: operations.get(tx, batch.targets[0].operation_id, "patch", [TEAM]))
+    order = site.read_now(lambda tx: order_store.get(tx, batch.targets[0].operation_id, "patch", [TEAM]))
     assert order is not None
     assert (order.batch_id, order.request["security_only"]) == (batch.id, True)
 
@@ -58,8 +58,8 @@ def test_each_target_gets_an_order_and_the_others_a_reason(site: Database, now: 
 def test_a_preview_places_nothing(site: Database, now: datetime) -> None:
     batch, _ = place(site, now, replace(ASKED, dry=True))
     assert (batch.dry, batch.state, batch.id, len(batch.targets)) == (True, "preview", "", 2)
-    assert site.read_now(lambda tx: operations.page(tx, "patch", [TEAM], 9, 0))[1] == 0
-    assert site.read_now(lambda tx: service.page(tx, PERSON, 9, 0)) == ([], 0)
+    assert site.read_now(lambda tx: order_store.page(tx, "patch", [TEAM], 9, 0))[1] == 0
+    assert site.read_now(lambda tx: batches.page(tx, PERSON, 9, 0)) == ([], 0)
 
 
 def test_what_is_wrong_for_one_target_leaves_that_one_out(site: Database, now: datetime) -> None:
@@ -100,13 +100,13 @@ def test_a_repeated_request_places_nothing_twice(site: Database, now: datetime) 
 
 def test_a_cancelled_batch_takes_back_what_is_open(site: Database, now: datetime) -> None:
     batch, _ = place(site, now)
-    ended, _ = site.write_now(lambda tx: service.withdraw(tx, PERSON, batch.id, now))
-    cancelled = site.read_now(lambda tx: service.detail(tx, service.visible(tx, PERSON, batch.id)))
+    ended, _ = site.write_now(lambda tx: batches.withdraw(tx, PERSON, batch.id, now))
+    cancelled = site.read_now(lambda tx: batches.detail(tx, batches.visible(tx, PERSON, batch.id)))
     assert (cancelled.state, cancelled.summary, len(ended)) == ("ended", {"cancelled": 2}, 2)
-    none, _ = site.write_now(lambda tx: service.withdraw(tx, PERSON, batch.id, now))
-    again = site.read_now(lambda tx: service.detail(tx, service.visible(tx, PERSON, batch.id)))
+    none, _ = site.write_now(lambda tx: batches.withdraw(tx, PERSON, batch.id, now))
+    again = site.read_now(lambda tx: batches.detail(tx, batches.visible(tx, PERSON, batch.id)))
     assert (again, none) == (cancelled, [])
-    told, _ = site.read_now(lambda tx: events.page(tx, PERSON, 9, 0, "batch", "", 0))
+    told, _ = site.read_now(lambda tx: activity_event.page(tx, PERSON, 9, 0, "batch", "", 0))
     assert [(one["kind"], one["object"]) for one in told] == [
         ("batch.cancelled", f"batch/{batch.id}"),
         ("batch.placed", f"batch/{batch.id}"),
@@ -119,18 +119,18 @@ def test_others_see_no_batch_and_viewers_cancel_none(site: Database, now: dateti
     viewer = Person("user-2", "v@example.com", "v", False, {TEAM: "viewer"})
     stranger: Any = Person("user-3", "s@example.com", "s", False, {})
     with pytest.raises(Forbidden):
-        site.write_now(lambda tx: service.withdraw(tx, viewer, batch.id, now))
+        site.write_now(lambda tx: batches.withdraw(tx, viewer, batch.id, now))
     with pytest.raises(Forbidden):
         place(site, now, person=viewer)
     with pytest.raises(NotFound):
-        site.read_now(lambda tx: service.visible(tx, stranger, batch.id))
-    listed, total = site.read_now(lambda tx: service.page(tx, viewer, 9, 0))
+        site.read_now(lambda tx: batches.visible(tx, stranger, batch.id))
+    listed, total = site.read_now(lambda tx: batches.page(tx, viewer, 9, 0))
     assert (total, listed[0].summary, listed[0].targets) == (1, {"pending": 2}, [])
 
 
 def test_more_targets_cost_no_more_queries(site: Database, now: datetime) -> None:
     def cost(request: BatchRequest) -> int:
-        return cost_of(site, lambda tx: service.plan(tx, PERSON, request, "", now)).queries
+        return cost_of(site, lambda tx: batches.plan(tx, PERSON, request, "", now)).queries
 
     one, all_ = replace(ASKED, select=Select(vmids=[100])), replace(ASKED, select=Select(kinds=["lxc"]))
     assert cost(one) == cost(all_)
@@ -139,28 +139,28 @@ def test_more_targets_cost_no_more_queries(site: Database, now: datetime) -> Non
     counts = []
     for request in (one, all_):
         batch, _ = place(site, now, request)
-        site.write_now(lambda tx, key=batch.id: service.withdraw(tx, PERSON, key, now))
+        site.write_now(lambda tx, key=batch.id: batches.withdraw(tx, PERSON, key, now))
         counts.append(len(written))
     assert counts[1] <= 2 * counts[0] + 1, "one more agent is all that was looked up"
 
 
 def test_an_agent_that_was_revoked_meanwhile_gets_no_order(site: Database, now: datetime) -> None:
-    planned = site.read_now(lambda tx: service.plan(tx, PERSON, ASKED, "", now))
-    site.write_now(lambda tx: agents.change(tx, "a1", status="revoked"))
+    planned = site.read_now(lambda tx: batches.plan(tx, PERSON, ASKED, "", now))
+    site.write_now(lambda tx: agent_store.change(tx, "a1", status="revoked"))
     with pytest.raises(Conflict, match="revoked"):
-        site.write_now(lambda tx: service.place(tx, planned, now))
-    assert site.read_now(lambda tx: operations.page(tx, "patch", [TEAM], 9, 0))[1] == 0
+        site.write_now(lambda tx: batches.place(tx, planned, now))
+    assert site.read_now(lambda tx: order_store.page(tx, "patch", [TEAM], 9, 0))[1] == 0
 
 
 def test_a_large_batch_is_cancelled_in_steps(site: Database, now: datetime, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service, "CANCEL_BATCH", 1)
+    monkeypatch.setattr(batches, "CANCEL_BATCH", 1)
     batch, _ = place(site, now)
     number, more = 0, True
     while more:
-        ended, more = site.write_now(lambda tx, before=number: service.withdraw(tx, PERSON, batch.id, now, before))
+        ended, more = site.write_now(lambda tx, before=number: batches.withdraw(tx, PERSON, batch.id, now, before))
         number += len(ended)
-        shown = site.read_now(lambda tx: service.detail(tx, service.visible(tx, PERSON, batch.id)))
+        shown = site.read_now(lambda tx: batches.detail(tx, batches.visible(tx, PERSON, batch.id)))
         assert (shown.cancelled_at is None) is more
     assert (number, shown.summary) == (2, {"cancelled": 2})
-    told, _ = site.read_now(lambda tx: events.page(tx, PERSON, 9, 0, "batch.cancelled", "", 0))
+    told, _ = site.read_now(lambda tx: activity_event.page(tx, PERSON, 9, 0, "batch.cancelled", "", 0))
     assert [one["detail"]["cancelled"] for one in told] == [2]

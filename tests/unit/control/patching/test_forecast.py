@@ -7,13 +7,13 @@ import pytest
 from sqlalchemy import update
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents import query as agent_query
-from nanny_ops.control.db.tables import core as tables
-from nanny_ops.control.fleet.store import storage_store as storage
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import query as query_service
+from nanny_ops.control.db.tables import core as core_tables
+from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.patching import forecast
 from nanny_ops.control.patching.forecast_protection import NOT_PATCHED, UNPROTECTED
-from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.protocol.feature import ANNOUNCED, BACKUP_FALLBACK
 from nanny_ops.protocol.policy import JOB_PRIVILEGES, JobToken, PolicyReport
@@ -38,13 +38,13 @@ def tell(fleet: ScheduledFleet, **fields: Any) -> None:
     """Report a policy of pve1, by default one with which everything works."""
     usual = PolicyReport(file="/policy.toml", operations=["patch", "reboot", "prune"], job_token=token())
     agent = HostAgent("pve1", TEAM, "pve1")
-    fleet.database.write_now(lambda tx: policy.ingest(tx, agent, replace(usual, **fields), fleet.now))
+    fleet.database.write_now(lambda tx: policies.ingest(tx, agent, replace(usual, **fields), fleet.now))
 
 
 @pytest.fixture
 def node(night: ScheduledFleet) -> ScheduledFleet:
     rows = [
-        storage.Storage(
+        storage_store.Storage(
             name, TEAM, "lab", "lab", "pve1", name, kind, "available", False, content, 0, size, "pve1", 0, 0
         )
         for name, kind, content, size in (
@@ -53,7 +53,7 @@ def node(night: ScheduledFleet) -> ScheduledFleet:
             ("nas", "nfs", "backup,rootdir", 2**40),
         )
     ]
-    night.database.write_now(lambda tx: storage.put(tx, rows, []))
+    night.database.write_now(lambda tx: storage_store.put(tx, rows, []))
     for name in ("web1", "web2"):
         night.report(name, body=ROOT)
     tell(night)
@@ -67,7 +67,7 @@ def warnings(fleet: ScheduledFleet) -> list[str]:
 
 def planned(fleet: ScheduledFleet, **fields: Any) -> PlannedTarget:
     wanted = request(select={"names": ["web1"]}, **fields)
-    return fleet.database.read_now(lambda tx: rollout.preview(tx, PERSON, wanted, fleet.now)).rings[0].targets[0]
+    return fleet.database.read_now(lambda tx: rollout_kind.preview(tx, PERSON, wanted, fleet.now)).rings[0].targets[0]
 
 
 def test_a_schedule_warns_as_soon_as_its_node_changes(node: ScheduledFleet) -> None:
@@ -162,7 +162,7 @@ def test_the_storages_decide(
 
 def test_an_older_agent_makes_no_backup_instead(node: ScheduledFleet) -> None:
     node.report("web1", body=BOUND)
-    older = update(tables.agents).values(features=[name for name in ANNOUNCED if name != BACKUP_FALLBACK])
+    older = update(core_tables.agents).values(features=[name for name in ANNOUNCED if name != BACKUP_FALLBACK])
     node.database.write_now(lambda tx: tx.connection.execute(older))
     assert "makes no backup instead" in planned(node, policy=INSTEAD).protection_gap
 
@@ -172,7 +172,7 @@ def test_the_agent_is_asked_again_only_about_what_its_owner_may_have_mended(node
     node.report("web1", body=BOUND)
     for job_token, asked in ((token(), set()), (MISSING, {"pve1"}), (token("VM.Snapshot"), {"pve1"})):
         tell(node, job_token=job_token)
-        with agent_query.recording() as noted:
+        with query_service.recording() as noted:
             assert warnings(node)
         assert set(noted.forbidden) == asked
 
@@ -185,7 +185,9 @@ def test_a_list_of_warnings_is_bounded(node: ScheduledFleet) -> None:
 
 def test_the_hash_follows_the_disks_and_not_the_token(node: ScheduledFleet) -> None:
     def digest() -> str:
-        return node.database.read_now(lambda tx: rollout.preview(tx, PERSON, request(policy=PREFER), node.now)).hash
+        return node.database.read_now(
+            lambda tx: rollout_kind.preview(tx, PERSON, request(policy=PREFER), node.now)
+        ).hash
 
     approved = digest()
     tell(node, job_token=MISSING)

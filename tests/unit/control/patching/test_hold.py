@@ -8,16 +8,12 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders.store import order_store as rows
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import batches, result
-from nanny_ops.control.patching import hold as service
-from nanny_ops.control.patching import hold_admin as exceptions
-from nanny_ops.control.patching import kind as patch
+from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import batches, hold, hold_admin, result
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import stamp
@@ -41,30 +37,30 @@ def site(database: Database, now: datetime) -> Database:
 
 def add(site: Database, now: datetime, package: str, **more: Any) -> HeldPackage:
     asked = ExceptionRequest(package=package, reason=f"because of {package}", **more)
-    return site.write_now(lambda tx: exceptions.add(tx, PERSON, asked, now)[0])
+    return site.write_now(lambda tx: hold_admin.add(tx, PERSON, asked, now)[0])
 
 
-def placed(site: Database, now: datetime, **more: Any) -> Operation:
+def placed(site: Database, now: datetime, **more: Any) -> StoredOrder:
     request = PatchRequest(agent_id="a1", **{"mode": "apply", "vmid": "100", **more})
-    return site.write_now(lambda tx: orders.place(tx, PERSON, "patch", request, "", now))[0]
+    return site.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", now))[0]
 
 
-def begins(site: Database, now: datetime, order: Operation, *, amends: bool = True) -> AckAnswer:
+def begins(site: Database, now: datetime, order: StoredOrder, *, amends: bool = True) -> AckAnswer:
     ack = Ack(state="running", claim="c", amends=amends)
-    answer = site.write_now(lambda tx: lease.acknowledge(tx, AGENT, order.id, ack, now)).answer
+    answer = site.write_now(lambda tx: leases.acknowledge(tx, AGENT, order.id, ack, now)).answer
     assert answer is not None
     return answer
 
 
-def row(site: Database, order: Operation) -> Operation:
-    found = site.read_now(lambda tx: rows.find(tx, order.id))
+def row(site: Database, order: StoredOrder) -> StoredOrder:
+    found = site.read_now(lambda tx: order_store.find(tx, order.id))
     assert found is not None
     return found
 
 
-def shown(site: Database, now: datetime, order: Operation) -> list[str]:
+def shown(site: Database, now: datetime, order: StoredOrder) -> list[str]:
     """Return what people are shown that an order leaves."""
-    return site.read_now(lambda tx: patch.KIND.to_detail(tx, row(site, order), now)).exclude
+    return site.read_now(lambda tx: patch_kind.KIND.to_detail(tx, row(site, order), now)).exclude
 
 
 @pytest.mark.rows("C1")
@@ -77,7 +73,7 @@ def test_what_is_added_while_an_order_waits_reaches_it_and_what_was_begun_stays(
     assert begins(site, now, order).exclude == ["vim", "nginx"], "a repeated question gets the same answer"
     assert shown(site, now, order) == ["vim", "nginx"]
     assert [one["name"] for one in row(site, order).request["holds"]] == ["nginx"]
-    reach = site.read_now(lambda tx: exceptions.reach(tx, late, now))
+    reach = site.read_now(lambda tx: hold_admin.reach(tx, late, now))
     assert (reach.waiting, [one.operation_id for one in reach.running]) == (0, [order.id])
 
 
@@ -86,8 +82,8 @@ def test_what_is_removed_or_lapses_while_an_order_waits_is_patched_again(site: D
     add(site, now, "openssl", expires_at=stamp(now + timedelta(minutes=1)))
     order = placed(site, now, exclude=["vim"])
     assert set(shown(site, now, order)) == {"vim", "nginx", "openssl"}
-    ended = site.write_now(lambda tx: exceptions.remove(tx, PERSON, removed.id, now))
-    assert site.read_now(lambda tx: exceptions.reach(tx, ended, now)).waiting == 1
+    ended = site.write_now(lambda tx: hold_admin.remove(tx, PERSON, removed.id, now))
+    assert site.read_now(lambda tx: hold_admin.reach(tx, ended, now)).waiting == 1
     assert begins(site, now + timedelta(minutes=2), order).exclude == ["vim"]
     assert "holds" not in row(site, order).request
 
@@ -96,21 +92,21 @@ def test_what_another_exception_still_holds_is_not_reached_by_a_removal(site: Da
     removed = add(site, now, "nginx")
     add(site, now, "nginx", scope="guest", guest_id="guest-100")
     placed(site, now)
-    ended = site.write_now(lambda tx: exceptions.remove(tx, PERSON, removed.id, now))
-    assert site.read_now(lambda tx: exceptions.reach(tx, ended, now)).waiting == 0
+    ended = site.write_now(lambda tx: hold_admin.remove(tx, PERSON, removed.id, now))
+    assert site.read_now(lambda tx: hold_admin.reach(tx, ended, now)).waiting == 0
 
 
 def test_what_a_guest_is_tagged_with_counts_when_the_order_begins(site: Database, now: datetime) -> None:
     add(site, now, "nginx", scope="group", tag="frozen")
     order = placed(site, now)
-    site.write_now(lambda tx: inventory.mark_guests(tx, ["guest-100"], tags="frozen"))
+    site.write_now(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], tags="frozen"))
     assert begins(site, now, order).exclude == ["nginx"]
 
 
 def test_an_agent_that_does_not_listen_begins_nothing_that_lacks_an_exclusion(site: Database, now: datetime) -> None:
     gone = add(site, now, "vim")
     orders = [placed(site, now), placed(site, now, vmid="102"), placed(site, now, vmid="", mode="dry-run")]
-    site.write_now(lambda tx: exceptions.remove(tx, PERSON, gone.id, now))
+    site.write_now(lambda tx: hold_admin.remove(tx, PERSON, gone.id, now))
     assert begins(site, now, orders[0], amends=False).proceed
     assert shown(site, now, orders[0]) == ["vim"], "it was told so when it came, and that is what it runs"
     add(site, now, "nginx")
@@ -126,10 +122,10 @@ def test_orders_of_a_batch_are_reached_too(site: Database, now: datetime) -> Non
     planned = site.read_now(lambda tx: batches.plan(tx, PERSON, request, "", now))
     batch = site.write_now(lambda tx: batches.detail(tx, batches.place(tx, planned, now).batch))
     held = add(site, now, "nginx")
-    reach = site.read_now(lambda tx: exceptions.reach(tx, held, now))
+    reach = site.read_now(lambda tx: hold_admin.reach(tx, held, now))
     assert (reach.waiting, reach.running) == (2, [])
     first = next(one for one in batch.targets if one.agent_id == "a1")
-    found = site.read_now(lambda tx: rows.find(tx, first.operation_id))
+    found = site.read_now(lambda tx: order_store.find(tx, first.operation_id))
     assert found is not None
     assert begins(site, now, found).exclude == ["nginx"]
 
@@ -143,7 +139,7 @@ def test_an_exclusion_wins_over_only_and_the_result_tells_why(site: Database, no
     )
     said = ResultMetadata(operation_id=order.id, success=True, claim="c", report=report)
     site.write_now(lambda tx: result.ingest(tx, AGENT, order.id, said, "r", now))
-    told = site.read_now(lambda tx: patch.KIND.to_detail(tx, row(site, order), now)).report
+    told = site.read_now(lambda tx: patch_kind.KIND.to_detail(tx, row(site, order), now)).report
     assert told is not None
     assert [(one.name, one.why, one.reason) for one in told.left] == [
         ("nginx", "exception", "because of nginx"), ("vim", "not_upgradable", ""),
@@ -163,7 +159,7 @@ def test_of_what_an_exception_leaves_a_dry_run_says_nothing(site: Database, now:
     site.write_now(
         lambda tx: result.ingest(tx, AGENT, second.id, replace(said, operation_id=second.id, package_list=[]), "s", now)
     )
-    kept = site.read_now(lambda tx: service.current(tx, [row(site, second)], now))
+    kept = site.read_now(lambda tx: hold.current(tx, [row(site, second)], now))
     assert kept == [row(site, second)]
     with site.engine.connect() as connection:
         assert connection.exec_driver_sql("SELECT candidate FROM packages WHERE name='nginx'").scalar() == "2"
@@ -171,19 +167,19 @@ def test_of_what_an_exception_leaves_a_dry_run_says_nothing(site: Database, now:
 
 def test_what_an_order_waits_for_is_said(site: Database, now: datetime) -> None:
     first, second = placed(site, now), placed(site, now)
-    shown = site.read_now(lambda tx: patch.KIND.to_responses(tx, [first], now))[0]
+    shown = site.read_now(lambda tx: patch_kind.KIND.to_responses(tx, [first], now))[0]
     assert shown.waiting_for == "Its agent has not fetched it yet."
-    site.write_now(lambda tx: lease.acknowledge(tx, AGENT, second.id, Ack(), now))
-    assert patch.to_response(row(site, second)).waiting_for == "Its agent has it and has not asked to begin yet."
+    site.write_now(lambda tx: leases.acknowledge(tx, AGENT, second.id, Ack(), now))
+    assert patch_kind.to_response(row(site, second)).waiting_for == "Its agent has it and has not asked to begin yet."
     begins(site, now, first)
     ack = Ack(state="running", claim="d")
-    site.write_now(lambda tx: lease.acknowledge(tx, AGENT, second.id, ack, now))
-    assert patch.to_response(row(site, second)).waiting_for == f"{first.id} comes first on lxc:100."
-    cancelled = site.write_now(lambda tx: operations.cancel(tx, row(site, second), "r", now))
-    assert patch.to_response(cancelled).waiting_for == patch.to_response(row(site, first)).waiting_for == ""
+    site.write_now(lambda tx: leases.acknowledge(tx, AGENT, second.id, ack, now))
+    assert patch_kind.to_response(row(site, second)).waiting_for == f"{first.id} comes first on lxc:100."
+    cancelled = site.write_now(lambda tx: lifecycle.cancel(tx, row(site, second), "r", now))
+    assert patch_kind.to_response(cancelled).waiting_for == patch_kind.to_response(row(site, first)).waiting_for == ""
 
 
-def report(site: Database, now: datetime, order: Operation, **more: Any) -> None:
+def report(site: Database, now: datetime, order: StoredOrder, **more: Any) -> None:
     begins(site, now, order)
     said = ResultMetadata(operation_id=order.id, success=True, claim="c", **more)
     site.write_now(lambda tx: result.ingest(tx, AGENT, order.id, said, order.id, now))
@@ -200,7 +196,7 @@ def test_a_pattern_holds_each_package_that_it_matches(site: Database, now: datet
     assert (order.request["only"], shown(site, now, order)) == (["vim"], ["linux-image-*"])
     left = [RemainingPackage(name="linux-image-6.1", version="2", why="excluded")]
     report(site, now, order, package_list=changes[1:], report=PatchReport(left=left))
-    detail = site.read_now(lambda tx: patch.KIND.to_detail(tx, row(site, order), now))
+    detail = site.read_now(lambda tx: patch_kind.KIND.to_detail(tx, row(site, order), now))
     assert [(one.name, one.why, one.reason) for one in (*detail.report.left, *detail.differences)] == [
         (name, "exception", "because of linux-image-*") for name in ("linux-image-6.1", "linux-image-generic")
     ]
@@ -223,4 +219,4 @@ def test_a_hold_that_matches_no_known_package_gets_a_hint(
     change = PackageChange(name="postgresql-16", old_version="1", version="2")
     report(site, now, placed(site, now, mode="dry-run"), package_list=[change])
     held = add(site, now, package)
-    assert site.read_now(lambda tx: exceptions.hint(tx, held)).partition("once one does. ")[2] == hint
+    assert site.read_now(lambda tx: hold_admin.hint(tx, held)).partition("once one does. ")[2] == hint

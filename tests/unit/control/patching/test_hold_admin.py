@@ -8,19 +8,18 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.activity import event as events
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import audit_store, team_store
+from nanny_ops.control.activity import event as activity_event
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.orders import order_service as orders
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import record_of as record
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import hold_admin as service
-from nanny_ops.control.patching import kind as patch
-from nanny_ops.control.patching.store import hold_store as store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp
@@ -28,8 +27,8 @@ from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRecord, PatchRequest, script_argv
 from nanny_ops.protocol.patch_order import Hold
 
-PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
-VIEWER = Person("user-2", "v@example.com", "v", False, {teams.DEFAULT: "viewer"})
+PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
+VIEWER = Person("user-2", "v@example.com", "v", False, {team_store.DEFAULT: "viewer"})
 STRANGER = Person("user-3", "s@example.com", "s", False, {})
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -39,9 +38,9 @@ pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def site(database: Database, now: datetime) -> Database:
     """Return a store with one agent, and two containers on its node of which one is tagged."""
     made = Agent(
-        "agent-1", teams.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
+        "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
     )
-    database.write_now(lambda tx: agents.add(tx, made))
+    database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     rows = [_guest(100, "db;prod"), _guest(101, "web")]
     database.write_now(lambda tx: tx.connection.execute(guests.insert(), rows))
@@ -50,23 +49,23 @@ def site(database: Database, now: datetime) -> Database:
 
 def _guest(vmid: int, tags: str) -> dict[str, Any]:
     return {
-        "id": f"guest-{vmid}", "team_id": teams.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": "ct",
+        "id": f"guest-{vmid}", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": "ct",
         "node": "pve1", "status": "running", "ostype": "debian", "tags": tags, "body": {}, "reported_by": "agent-1",
         "created_at": 0, "updated_at": 0,
     }  # fmt: skip
 
 
-def add(site: Database, now: datetime, package: str, **more: Any) -> store.HeldPackage:
+def add(site: Database, now: datetime, package: str, **more: Any) -> hold_store.HeldPackage:
     asked = ExceptionRequest(package=package, reason=f"because of {package}", **more)
-    return site.write_now(lambda tx: service.add(tx, PERSON, asked, now)[0])
+    return site.write_now(lambda tx: hold_admin.add(tx, PERSON, asked, now)[0])
 
 
-def placed(site: Database, now: datetime, **more: Any) -> Operation:
+def placed(site: Database, now: datetime, **more: Any) -> StoredOrder:
     request = PatchRequest(agent_id="agent-1", mode="apply", **more)
-    return site.write_now(lambda tx: orders.place(tx, PERSON, "patch", request, "", now))[0]
+    return site.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", now))[0]
 
 
-def argv(operation: Operation) -> list[str]:
+def argv(operation: StoredOrder) -> list[str]:
     """Return what the script is called with, as the agent makes it of the record that travels."""
     told = {name: value for name, value in record(operation).items() if name not in {"hooks", "probes", "holds"}}
     travelled = PatchRecord(**told)
@@ -88,10 +87,10 @@ def test_the_order_says_why_a_package_is_left_and_until_when(site: Database, now
     until = stamp(now + timedelta(days=1))
     add(site, now, "nginx")
     add(site, now, "nginx", scope="guest", guest_id="guest-100", expires_at=until)
-    shown = patch.to_response(placed(site, now, vmid="100"))
+    shown = patch_kind.to_response(placed(site, now, vmid="100"))
     assert shown.holds == [Hold(name="nginx", reason="because of nginx", expires_at=until, scope="guest")]
     later = placed(site, now + timedelta(days=2), vmid="100")
-    assert [hold.scope for hold in patch.to_response(later).holds] == ["fleet"]
+    assert [hold.scope for hold in patch_kind.to_response(later).holds] == ["fleet"]
 
 
 def test_what_is_held_cannot_be_ordered_by_name(site: Database, now: datetime) -> None:
@@ -103,12 +102,12 @@ def test_what_is_held_cannot_be_ordered_by_name(site: Database, now: datetime) -
 def test_a_removed_one_counts_no_more_and_both_are_in_the_audit(site: Database, now: datetime) -> None:
     row = add(site, now, "nginx")
     for _ in range(2):
-        removed = site.write_now(lambda tx: service.remove(tx, PERSON, row.id, now))
-    assert not service.to_response(removed, now).active
+        removed = site.write_now(lambda tx: hold_admin.remove(tx, PERSON, row.id, now))
+    assert not hold_admin.to_response(removed, now).active
     assert placed(site, now).request["exclude"] == []
-    told = site.read_now(lambda tx: audit.page(tx, audit.Filter(teams=None), 50, 0))[0]
+    told = site.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None), 50, 0))[0]
     assert [one.action for one in told if one.object == row.id] == ["exception.remove", "exception.create"]
-    told, _ = site.read_now(lambda tx: events.page(tx, PERSON, 9, 0, "exception", "", 0))
+    told, _ = site.read_now(lambda tx: activity_event.page(tx, PERSON, 9, 0, "exception", "", 0))
     assert {(one["kind"], one["name"]) for one in told} >= {
         ("exception.added", "nginx"),
         ("exception.removed", "nginx"),
@@ -134,15 +133,15 @@ def test_what_means_nothing_is_refused(site: Database, now: datetime, asked: dic
 
 def test_others_see_none_and_viewers_change_none(site: Database, now: datetime) -> None:
     row = add(site, now, "nginx")
-    assert site.read_now(lambda tx: service.visible(tx, VIEWER, row.id)) == row
+    assert site.read_now(lambda tx: hold_admin.visible(tx, VIEWER, row.id)) == row
     with pytest.raises(Forbidden):
-        site.write_now(lambda tx: service.remove(tx, VIEWER, row.id, now))
+        site.write_now(lambda tx: hold_admin.remove(tx, VIEWER, row.id, now))
     with pytest.raises(NotFound):
-        site.read_now(lambda tx: service.visible(tx, STRANGER, row.id))
+        site.read_now(lambda tx: hold_admin.visible(tx, STRANGER, row.id))
     other = replace(row, id="exception-2", removed_at=1)
-    site.write_now(lambda tx: store.add(tx, other))
-    assert site.read_now(lambda tx: store.page(tx, [teams.DEFAULT], 9, 0, micros(now))) == ([row], 1)
-    assert site.read_now(lambda tx: store.page(tx, STRANGER.teams, 9, 0, None)) == ([], 0)
+    site.write_now(lambda tx: hold_store.add(tx, other))
+    assert site.read_now(lambda tx: hold_store.page(tx, [team_store.DEFAULT], 9, 0, micros(now))) == ([row], 1)
+    assert site.read_now(lambda tx: hold_store.page(tx, STRANGER.teams, 9, 0, None)) == ([], 0)
 
 
 def test_the_same_exception_is_added_once(site: Database, now: datetime) -> None:
@@ -152,5 +151,5 @@ def test_the_same_exception_is_added_once(site: Database, now: datetime) -> None
     ends = [stamp(now + timedelta(days=1, seconds=seconds)) for seconds in (0, 0, 1)]
     timed, repeated, longer = (add(site, now, "nginx", expires_at=end) for end in ends)
     assert first != timed == repeated != longer
-    site.write_now(lambda tx: service.remove(tx, PERSON, first.id, now))
+    site.write_now(lambda tx: hold_admin.remove(tx, PERSON, first.id, now))
     assert add(site, now, "nginx").id != first.id

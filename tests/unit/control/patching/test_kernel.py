@@ -5,7 +5,7 @@ from datetime import datetime
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport
@@ -27,7 +27,7 @@ class Kernels(Nodes):
         name = job.machine.name
         if job.kind == "reboot":
             self.running[name] = OLD if name in self.stuck else NEW
-            self.later(20, lambda tx: agents.change(tx, name, kernel_version=self.running[name]))
+            self.later(20, lambda tx: agent_store.change(tx, name, kernel_version=self.running[name]))
         super().finish(tx, job)
         if job.kind == "apply":
             job.machine.packages = {}

@@ -7,23 +7,23 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.fleet.store import patch_status_store as upkeep
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import kind as service
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PatchRequest
 
-PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
+PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
 ASKED = PatchRequest(agent_id="agent-1", mode="dry-run")
 #: What a container that Proxmox VE calls centos has told of itself, and the script for it; debian is from before it.
 SYSTEMS = [("", "dnf"), ("centos:7", "yum"), ("rocky:9.4", "dnf"), ("debian:12", "dnf")]
@@ -32,17 +32,17 @@ SYSTEMS = [("", "dnf"), ("centos:7", "yum"), ("rocky:9.4", "dnf"), ("debian:12",
 @pytest.fixture
 def agent(database: Database, now: datetime) -> Agent:
     made = Agent(
-        "agent-1", teams.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
+        "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
     )
-    database.write_now(lambda tx: agents.add(tx, made))
+    database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     return made
 
 
 def place(
     database: Database, now: datetime, request: PatchRequest = ASKED, key: str = "", person: Person = PERSON
-) -> tuple[Operation, bool]:
-    return database.write_now(lambda tx: orders.place(tx, person, "patch", request, key, now))
+) -> tuple[StoredOrder, bool]:
+    return database.write_now(lambda tx: order_service.place(tx, person, "patch", request, key, now))
 
 
 @pytest.mark.usefixtures("agent")
@@ -63,7 +63,9 @@ def test_a_key_is_good_for_a_day(database: Database, now: datetime) -> None:
 def test_a_page_can_be_narrowed_by_mode(database: Database, now: datetime) -> None:
     placed, _ = place(database, now, replace(ASKED, mode="apply"))
     place(database, now)
-    found, total = database.read_now(lambda tx: store.page(tx, "patch", [teams.DEFAULT], 10, 0, mode="apply"))
+    found, total = database.read_now(
+        lambda tx: order_store.page(tx, "patch", [team_store.DEFAULT], 10, 0, mode="apply")
+    )
     assert ([operation.id for operation in found], total) == ([placed.id], 1)
 
 
@@ -96,14 +98,14 @@ def test_a_containers_own_word_tells_the_version_that_proxmox_does_not(
     if system:
         identity, _, version = system.partition(":")
         body = {"system": {"id": identity, "version": version}}
-        kept = Upkeep(scope=agent.id, target="lxc:105", team_id=teams.DEFAULT, body=body)
-        database.write_now(lambda tx: upkeep.put(tx, kept))
+        kept = Upkeep(scope=agent.id, target="lxc:105", team_id=team_store.DEFAULT, body=body)
+        database.write_now(lambda tx: patch_status_store.put(tx, kept))
     assert place(database, now, replace(ASKED, vmid="105"))[0].script_id.rpartition("-")[0] == name
 
 
 def _guest(vmid: int, ostype: str, **extra: Any) -> dict[str, Any]:
     return {
-        "id": f"g{vmid}", "team_id": teams.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": "ct",
+        "id": f"g{vmid}", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": "ct",
         "node": "pve1", "status": "running", "ostype": ostype, "tags": "", "body": {}, "reported_by": "agent-1",
         "created_at": 0, "updated_at": 0, "gone_at": None, **extra,
     }  # fmt: skip
@@ -133,15 +135,15 @@ def test_what_cannot_be_ordered(
 @pytest.mark.usefixtures("agent")
 def test_a_viewer_cannot_cancel(database: Database, now: datetime) -> None:
     placed, _ = place(database, now)
-    viewer = Person("user-9", "v@example.com", "v", False, {teams.DEFAULT: "viewer"})
+    viewer = Person("user-9", "v@example.com", "v", False, {team_store.DEFAULT: "viewer"})
     with pytest.raises(Forbidden):
-        database.write_now(lambda tx: orders.cancel(tx, viewer, placed.id, now, "patch"))
+        database.write_now(lambda tx: order_service.cancel(tx, viewer, placed.id, now, "patch"))
 
 
 @pytest.mark.usefixtures("agent")
 def test_cancelling_twice_ends_it_once(database: Database, now: datetime) -> None:
     placed, _ = place(database, now)
-    first, new = database.write_now(lambda tx: orders.cancel(tx, PERSON, placed.id, now, "patch"))
-    again, newer = database.write_now(lambda tx: orders.cancel(tx, PERSON, placed.id, now, "patch"))
+    first, new = database.write_now(lambda tx: order_service.cancel(tx, PERSON, placed.id, now, "patch"))
+    again, newer = database.write_now(lambda tx: order_service.cancel(tx, PERSON, placed.id, now, "patch"))
     assert (first, new, newer) == (again, True, False)
-    assert service.to_response(first).reason == "Cancelled by op@example.com."
+    assert patch_kind.to_response(first).reason == "Cancelled by op@example.com."

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching import options
@@ -16,7 +16,7 @@ from nanny_ops.protocol.feature import FEATURES
 from nanny_ops.protocol.patch_order import Hook, PatchOptions
 from nanny_ops.protocol.probe import Probe
 
-OLD = Agent("agent-1", teams.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", 0)
+OLD = Agent("agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", 0)
 ABLE = replace(OLD, features=sorted(FEATURES))
 
 
@@ -39,7 +39,7 @@ ABLE = replace(OLD, features=sorted(FEATURES))
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_what_means_nothing_is_refused_by_name(database: Database, asked: PatchOptions, field: str) -> None:
     with pytest.raises(ValidationFailed) as wrong:
-        database.read_now(lambda tx: options.check(tx, asked, "host", teams.DEFAULT))
+        database.read_now(lambda tx: options.check(tx, asked, "host", team_store.DEFAULT))
     assert wrong.value.details["field"] == field
 
 
@@ -50,10 +50,10 @@ def test_a_hook_names_a_script_that_is_there(database: Database, now: datetime) 
     for name, there in ((shipped.id, True), ("none", False)):
         asked = PatchOptions(hooks=[Hook(stage="post", script_id=name)])
         if there:
-            database.read_now(lambda tx, asked=asked: options.check(tx, asked, "lxc:100", teams.DEFAULT))
+            database.read_now(lambda tx, asked=asked: options.check(tx, asked, "lxc:100", team_store.DEFAULT))
         else:
             with pytest.raises(NotFound):
-                database.read_now(lambda tx, asked=asked: options.check(tx, asked, "lxc:100", teams.DEFAULT))
+                database.read_now(lambda tx, asked=asked: options.check(tx, asked, "lxc:100", team_store.DEFAULT))
 
 
 @pytest.mark.parametrize(

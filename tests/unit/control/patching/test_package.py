@@ -6,21 +6,20 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import package as service
-from nanny_ops.control.patching.store import package_store as store
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import package
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PackageChange
 
-WHO = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "viewer"})
+WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "viewer"})
 
 
 class Results:
@@ -32,35 +31,37 @@ class Results:
             self.enrol(name)
 
     def enrol(self, name: str) -> None:
-        row = agents.Agent(
-            name, teams.DEFAULT, f"host-{name}", "debian", "debian", "1", "", "", "linux", [], "active",
+        row = agent_store.Agent(
+            name, team_store.DEFAULT, f"host-{name}", "debian", "debian", "1", "", "", "linux", [], "active",
             micros(self.now), last_seen=micros(self.now),
         )  # fmt: skip
-        self.database.write_now(lambda tx: agents.add(tx, row))
+        self.database.write_now(lambda tx: agent_store.add(tx, row))
 
     def end(
         self, mode: str, *changes: PackageChange, agent: str = "agent-1", target: str = "lxc:100", **asked: Any
     ) -> None:
         self.count, self.now = self.count + 1, self.now + timedelta(minutes=1)
         at = micros(self.now)
-        done = Operation(
-            f"patch-{self.count}", teams.DEFAULT, agent, "patch", "completed", target, {"mode": mode, **asked},
+        done = StoredOrder(
+            f"patch-{self.count}", team_store.DEFAULT, agent, "patch", "completed", target, {"mode": mode, **asked},
             "user-1", at, at, at,
         )  # fmt: skip
 
-        def write(tx: store.Tx) -> None:
-            operations.add(tx, done)
-            service.remember(tx, done, changes, self.now)
+        def write(tx: package_store.Tx) -> None:
+            order_store.add(tx, done)
+            package.remember(tx, done, changes, self.now)
 
         self.database.write_now(write)
 
     def known(self, name: str = "openssl", **wanted: Any) -> list[tuple[str, str, str]]:
-        rows = self.database.read_now(lambda tx: store.list_targets(tx, WHO.teams, PackageFilter(name=name, **wanted)))
+        rows = self.database.read_now(
+            lambda tx: package_store.list_targets(tx, WHO.teams, PackageFilter(name=name, **wanted))
+        )
         return [(row.target, row.installed, row.candidate) for row in rows]
 
     def below(self, version: str, **wanted: Any) -> list[dict[str, Any]]:
         asked = PackageFilter(name="openssl", **wanted)
-        return self.database.read_now(lambda tx: service.find(tx, WHO, asked, version, 50, 0, self.now)).items
+        return self.database.read_now(lambda tx: package.find(tx, WHO, asked, version, 50, 0, self.now)).items
 
 
 @pytest.fixture
@@ -128,25 +129,39 @@ def test_a_bad_bound_is_refused(results: Results, version: str) -> None:
 def test_a_row_names_the_machine_and_the_guest(results: Results) -> None:
     results.end("dry-run", change("1", "2", security=True))
     at = micros(results.now)
-    guest = proxmox.Guest(
-        "guest-1", teams.DEFAULT, "agent-1", None, 100, "lxc", "web1", "pve1", "running", "", "", {}, "agent-1", at, at
+    guest = proxmox_store.Guest(
+        "guest-1",
+        team_store.DEFAULT,
+        "agent-1",
+        None,
+        100,
+        "lxc",
+        "web1",
+        "pve1",
+        "running",
+        "",
+        "",
+        {},
+        "agent-1",
+        at,
+        at,
     )
-    results.database.write_now(lambda tx: proxmox.put(tx, guest, known=False))
+    results.database.write_now(lambda tx: proxmox_store.put(tx, guest, known=False))
     row = results.below("2", security=True)[0]
     expected = {"hostname": "host-agent-1", "guest_name": "web1", "vmid": 100, "pending": True, "stale": False}
     assert {key: row[key] for key in expected} == expected
-    results.database.write_now(lambda tx: inventory.mark_guests(tx, [guest.id], gone_at=at))
+    results.database.write_now(lambda tx: inventory_store.mark_guests(tx, [guest.id], gone_at=at))
     assert results.below("2") == []  # a destroyed guest has no packages
 
 
 def test_a_migrated_guest_is_not_counted_twice(results: Results) -> None:
     at = micros(results.now)
-    lab = proxmox.Cluster("cluster-1", teams.DEFAULT, "lab-1", "lab", 2, 1, 1, {}, "agent-1", at, at)
+    lab = proxmox_store.Cluster("cluster-1", team_store.DEFAULT, "lab-1", "lab", 2, 1, 1, {}, "agent-1", at, at)
 
-    def join(tx: store.Tx) -> None:
-        proxmox.put(tx, lab, known=False)
+    def join(tx: package_store.Tx) -> None:
+        proxmox_store.put(tx, lab, known=False)
         for agent in ("agent-1", "agent-2"):
-            proxmox.join(tx, agent, lab.id)
+            proxmox_store.join(tx, agent, lab.id)
 
     results.database.write_now(join)
     results.end("dry-run", change("1", "2"), change("5", "6", "bash"))
@@ -157,13 +172,15 @@ def test_a_migrated_guest_is_not_counted_twice(results: Results) -> None:
 
 def test_a_revoked_agents_machine_is_not_shown(results: Results) -> None:
     results.end("dry-run", change("1", "2"), target="host")
-    results.database.write_now(lambda tx: agents.change(tx, "agent-1", status="revoked"))
+    results.database.write_now(lambda tx: agent_store.change(tx, "agent-1", status="revoked"))
     assert results.known() == []
 
 
 def test_another_team_sees_nothing(results: Results) -> None:
     results.end("dry-run", change("1", "2"))
     assert (
-        results.database.read_now(lambda tx: store.list_targets(tx, {"team-other"}, PackageFilter(name="openssl")))
+        results.database.read_now(
+            lambda tx: package_store.list_targets(tx, {"team-other"}, PackageFilter(name="openssl"))
+        )
         == []
     )

@@ -7,13 +7,12 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import hold_admin as exceptions
-from nanny_ops.control.patching import kind as patch
-from nanny_ops.control.patching import result
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import hold_admin, result
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.preview import find_differences
 from nanny_ops.control.rollouts import order as rollout_order
-from nanny_ops.control.scripts import scripts as script
+from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import Difference, PackageChange, PatchOperation, ResultMetadata
@@ -35,7 +34,7 @@ def site(database: Database, now: datetime) -> Database:
 
 
 def ended(
-    site: Database, now: datetime, order: Operation, *done: PackageChange, left: tuple[RemainingPackage, ...] = ()
+    site: Database, now: datetime, order: StoredOrder, *done: PackageChange, left: tuple[RemainingPackage, ...] = ()
 ) -> None:
     begins(site, now, order)
     said = ResultMetadata(
@@ -44,11 +43,11 @@ def ended(
     site.write_now(lambda tx: result.ingest(tx, AGENT, order.id, said, "r", now))
 
 
-def told(site: Database, now: datetime, order: Operation) -> PatchOperation:
-    return site.read_now(lambda tx: patch.KIND.to_detail(tx, row(site, order), now))
+def told(site: Database, now: datetime, order: StoredOrder) -> PatchOperation:
+    return site.read_now(lambda tx: patch_kind.KIND.to_detail(tx, row(site, order), now))
 
 
-def dry_run(site: Database, now: datetime, *shown: PackageChange, **more: Any) -> Operation:
+def dry_run(site: Database, now: datetime, *shown: PackageChange, **more: Any) -> StoredOrder:
     made = placed(site, now, mode="dry-run", **more)
     ended(site, now, made, *shown)
     return made
@@ -89,7 +88,7 @@ def test_what_was_not_shown_is_told_too() -> None:
 def test_what_is_held_back_since_then_is_left(site: Database, now: datetime) -> None:
     shown = dry_run(site, now, NGINX, VIM)
     asked = ExceptionRequest(package="vim", reason="breaks the editor")
-    site.write_now(lambda tx: exceptions.add(tx, PERSON, asked, now))
+    site.write_now(lambda tx: hold_admin.add(tx, PERSON, asked, now))
     order = placed(site, now, as_shown=shown.id)
     apply = told(site, now, order)
     assert (apply.only, apply.exclude) == (["nginx"], ["vim"])
@@ -97,7 +96,7 @@ def test_what_is_held_back_since_then_is_left(site: Database, now: datetime) -> 
     assert told(site, now, order).differences == [
         Difference(name="vim", shown="9", why="exception", reason="breaks the editor")
     ]
-    site.write_now(lambda tx: exceptions.add(tx, PERSON, replace(asked, package="nginx"), now))
+    site.write_now(lambda tx: hold_admin.add(tx, PERSON, replace(asked, package="nginx"), now))
     with pytest.raises(Conflict, match="are now held back"):
         placed(site, now, as_shown=shown.id)
 
@@ -132,7 +131,7 @@ def test_a_dry_run_that_shows_nothing_or_has_not_ended_binds_nothing(site: Datab
 
 @SQLITE
 def test_a_new_kernel_of_rpm_is_named_although_it_is_an_installation(site: Database, now: datetime) -> None:
-    dnf = site.read_now(lambda tx: script.for_families(tx, ["fedora"]))
+    dnf = site.read_now(lambda tx: scripts.for_families(tx, ["fedora"]))
     kernel = PackageChange(name="kernel-core", version="6", action="install")
     shown = dry_run(site, now, VIM, kernel, script_id=dnf.id)
     assert placed(site, now, as_shown=shown.id).request["only"] == ["vim", "kernel-core"]

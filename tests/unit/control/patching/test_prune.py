@@ -7,15 +7,12 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import policy_store as policies
+from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet.store import inventory_store as inventory
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders import relocation
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.patching import prune as service
+from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.orders import leases, order_service, relocation
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import prune
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Ack
@@ -44,9 +41,9 @@ def site(database: Database, now: datetime) -> Site:
 
 
 def order(site: Site, who: Person = PERSON, **asked: Any) -> Pruning:
-    usual = service.Retention(1, 72)
+    usual = prune.Retention(1, 72)
     request = PruneRequest(**asked)
-    answer, _ = site.write(lambda tx: service.place(tx, who, request, usual, site.now))
+    answer, _ = site.write(lambda tx: prune.place(tx, who, request, usual, site.now))
     assert isinstance(answer, Pruning)
     return answer
 
@@ -75,7 +72,7 @@ def test_by_age_and_number(site: Site, asked: dict[str, Any], goes: dict[str, li
     assert [one.id for one in previewed.orders] == [""] * len(goes)
     placed = order(site, **asked)
     assert going(placed) == goes
-    open_ones = site.database.read_now(lambda tx: [*operations.open_of(tx, "a1"), *operations.open_of(tx, "a2")])
+    open_ones = site.database.read_now(lambda tx: [*order_store.open_of(tx, "a1"), *order_store.open_of(tx, "a2")])
     assert {one.id for one in open_ones} == {one.id for one in placed.orders}
     assert all(one.kind == "prune" for one in open_ones)
 
@@ -100,13 +97,13 @@ def test_each_reason_to_spare_is_told(site: Site) -> None:
     assert going(answer) == {"lxc:100": ["nanny-1", "nanny-2"]}
     assert {one.why for one in order(site, guest_id="guest-100").spared} == {"foreign", "ordered"}
     assert {one.why for one in order(site, guest_id="guest-101").spared} == set()  # seen long ago: it is tried
-    site.write(lambda tx: operations.change(tx, answer.orders[0].id, status="cancelled"))
-    site.write(lambda tx: tx.connection.execute(policies.agent_policies.insert().values(**row)))
+    site.write(lambda tx: order_store.change(tx, answer.orders[0].id, status="cancelled"))
+    site.write(lambda tx: tx.connection.execute(policy_store.agent_policies.insert().values(**row)))
     assert {one.why for one in order(site, guest_id="guest-100").spared} == {"foreign", "refused"}
     for why, change in (
-        ("cannot", lambda tx: agents.change(tx, "a1", features=[])),
-        ("no_agent", lambda tx: agents.change(tx, "a1", status="revoked")),
-        ("unknown", lambda tx: inventory.mark_guests(tx, ["guest-100"], unknown_since=5)),
+        ("cannot", lambda tx: agent_store.change(tx, "a1", features=[])),
+        ("no_agent", lambda tx: agent_store.change(tx, "a1", status="revoked")),
+        ("unknown", lambda tx: inventory_store.mark_guests(tx, ["guest-100"], unknown_since=5)),
     ):
         site.write(change)
         assert {one.why for one in order(site, guest_id="guest-100").spared} == {"foreign", why}
@@ -131,7 +128,7 @@ def test_what_is_not_there_or_not_allowed_is_refused(
 
 def test_the_first_result_stands_and_each_snapshot_is_noted(site: Site) -> None:
     [placed] = order(site, keep=1).orders
-    begun = site.write(lambda tx: lease.acknowledge(tx, A1, placed.id, Ack(state="running", claim="c"), site.now))
+    begun = site.write(lambda tx: leases.acknowledge(tx, A1, placed.id, Ack(state="running", claim="c"), site.now))
     assert begun.answer.proceed
     removals = [
         Removal(name="nanny-0", outcome="removed", upid="UPID:1"),
@@ -139,42 +136,42 @@ def test_the_first_result_stands_and_each_snapshot_is_noted(site: Site) -> None:
         Removal(name="nanny-2", outcome="removed"),  # nobody asked for that one
     ]
     said = PruneResult(outcome="partial", reason="1 of 2.", removals=removals, claim="c")
-    ended, new = site.write(lambda tx: orders.end(tx, A1, placed.id, said, site.now, "prune"))
+    ended, new = site.write(lambda tx: order_service.end(tx, A1, placed.id, said, site.now, "prune"))
     assert (ended.status, ended.outcome, new) == ("failed", "partial", True)
     found = {row.name: row for row in site.rows(vmid=100)}
     assert (found["nanny-0"].state, found["nanny-0"].removed_by) == ("removed", placed.id)
     assert (found["nanny-1"].state, found["nanny-1"].why) == ("kept", "dataset is busy")
     assert found["nanny-2"].state == "kept"
     again = replace(said, outcome="ok")
-    assert site.write(lambda tx: orders.end(tx, A1, placed.id, again, site.now, "prune"))[1] is False
-    shown = service.KIND.to_response(site.operation(placed.id))
+    assert site.write(lambda tx: order_service.end(tx, A1, placed.id, again, site.now, "prune"))[1] is False
+    shown = prune.KIND.to_response(site.operation(placed.id))
     assert (shown.outcome, [one.outcome for one in shown.removals][:2]) == ("partial", ["removed", "failed"])
     assert site.operation(placed.id).held_until is None
 
 
 def test_one_that_has_not_begun_is_taken_back_and_follows_its_guest(site: Site) -> None:
     [placed] = order(site, keep=1).orders
-    site.write(lambda tx: inventory.mark_guests(tx, ["guest-100"], node="pve2"))
+    site.write(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], node="pve2"))
     site.write(lambda tx: relocation.sweep(tx, site.now))
     assert site.operation(placed.id).agent_id == "a2"
-    ended, new = site.write(lambda tx: orders.cancel(tx, PERSON, placed.id, site.now, "prune"))
+    ended, new = site.write(lambda tx: order_service.cancel(tx, PERSON, placed.id, site.now, "prune"))
     assert (ended.status, new) == ("cancelled", True)
-    assert site.write(lambda tx: orders.cancel(tx, PERSON, placed.id, site.now, "prune"))[1] is False
+    assert site.write(lambda tx: order_service.cancel(tx, PERSON, placed.id, site.now, "prune"))[1] is False
     with pytest.raises(NotFound):
-        site.write(lambda tx: orders.cancel(tx, PERSON, "prune-9", site.now, "prune"))
+        site.write(lambda tx: order_service.cancel(tx, PERSON, "prune-9", site.now, "prune"))
     [again] = order(site, keep=1).orders
-    site.write(lambda tx: operations.change(tx, again.id, status="running"))
+    site.write(lambda tx: order_store.change(tx, again.id, status="running"))
     with pytest.raises(Conflict, match="has started"):
-        site.write(lambda tx: orders.cancel(tx, PERSON, again.id, site.now, "prune"))
+        site.write(lambda tx: order_service.cancel(tx, PERSON, again.id, site.now, "prune"))
 
 
 @pytest.mark.rows("F6")
 def test_what_is_over_goes_by_itself_once_and_is_tried_again_a_day_later(site: Site) -> None:
-    sweep = lambda: site.write(lambda tx: service.sweep(tx, site.now))  # noqa: E731
+    sweep = lambda: site.write(lambda tx: prune.sweep(tx, site.now))  # noqa: E731
     assert sweep() == []
     failed = site.patch(100, outcome="unhealthy", told=site.report(name="nanny-evidence"))
     site.wait(hours=26)
-    assert site.database.read_now(lambda tx: service.is_due(tx, site.now))
+    assert site.database.read_now(lambda tx: prune.is_due(tx, site.now))
     [placed] = sweep()
     assert [one["name"] for one in placed.request["snapshots"]] == ["nanny-0"]
     assert (placed.created_by, placed.agent_id) == ("prune", "a1")

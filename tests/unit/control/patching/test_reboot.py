@@ -11,19 +11,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, sqlite_url
-from nanny_ops.control.events.store import event_store as events
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.proxmox import Uptimes
 from nanny_ops.control.legacy import reboot as legacy_reboot
 from nanny_ops.control.legacy.order import to_legacy
-from nanny_ops.control.orders import leases as lease
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import reboot as service
+from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import reboot
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound, TargetBusy, ValidationFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.dialect import NANNYAGENT
@@ -34,10 +32,10 @@ from nanny_ops.protocol.reboot import RebootRequest, RebootResult
 from tests.unit.control.orders.test_lifecycle import order
 from tests.unit.control.sqlite_store import with_store
 
-AGENT = HostAgent("agent-1", teams.DEFAULT, "pve1.example.com", dialect=NANNYAGENT)
-NEW = HostAgent("agent-2", teams.DEFAULT, "pve2")
-PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
-VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {teams.DEFAULT: "viewer"})
+AGENT = HostAgent("agent-1", team_store.DEFAULT, "pve1.example.com", dialect=NANNYAGENT)
+NEW = HostAgent("agent-2", team_store.DEFAULT, "pve2")
+PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
+VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {team_store.DEFAULT: "viewer"})
 SECOND = 1_000_000
 
 
@@ -47,17 +45,17 @@ class Plane:
     def __init__(self, database: Database, now: datetime) -> None:
         self.database, self.now = database, now
 
-    def place(self, person: Person = PERSON, agent: HostAgent = AGENT, **asked: Any) -> Operation:
+    def place(self, person: Person = PERSON, agent: HostAgent = AGENT, **asked: Any) -> StoredOrder:
         request = RebootRequest(agent_id=agent.id, **asked)
-        return self.database.write_now(lambda tx: orders.place(tx, person, "reboot", request, "", self.now))[0]
+        return self.database.write_now(lambda tx: order_service.place(tx, person, "reboot", request, "", self.now))[0]
 
-    def begin(self, operation: Operation, agent: HostAgent = AGENT) -> lease.Reply:
+    def begin(self, operation: StoredOrder, agent: HostAgent = AGENT) -> leases.Reply:
         return self.database.write_now(lambda tx: legacy_reboot.acknowledge(tx, agent, operation.id, self.now))
 
-    def fail(self, operation: Operation, said: str) -> Operation:
+    def fail(self, operation: StoredOrder, said: str) -> StoredOrder:
         return self.database.write_now(lambda tx: legacy_reboot.fail(tx, AGENT, operation.id, said, self.now))
 
-    def begun(self, **asked: Any) -> Operation:
+    def begun(self, **asked: Any) -> StoredOrder:
         placed = self.place(**asked)
         assert self.begin(placed).answer is not None
         return placed
@@ -68,28 +66,28 @@ class Plane:
         uptimes = Uptimes(AGENT.id, guests or [], nodes or [], micros(self.now), micros(self.now))
         self.database.write_now(lambda tx: legacy_reboot.observe_uptimes(tx, uptimes))
         self.database.write_now(lambda tx: legacy_reboot.complete_confirmed(tx, self.now))
-        self.database.write_now(lambda tx: lease.sweep(tx, self.now))
+        self.database.write_now(lambda tx: leases.sweep(tx, self.now))
 
-    def state(self, operation: Operation) -> tuple[str, str | None]:
-        found = self.database.read_now(lambda tx: store.find(tx, operation.id))
+    def state(self, operation: StoredOrder) -> tuple[str, str | None]:
+        found = self.database.read_now(lambda tx: order_store.find(tx, operation.id))
         assert found is not None
         return found.status, found.outcome
 
     def created(self) -> list[dict[str, Any]]:
-        found = self.database.read_now(lambda tx: events.after(tx, 0, 100))
+        found = self.database.read_now(lambda tx: event_store.after(tx, 0, 100))
         return [event.payload["record"] for event in found if event.kind == "create"]
 
 
 @pytest.fixture
 def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
     database = Database(sqlite_url(with_store(tmp_path)))
-    database.write_now(lambda tx: teams.ensure_default(tx, micros(now)))
+    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now)))
     for who in (AGENT, NEW):
-        row = agents.Agent(
+        row = agent_store.Agent(
             who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", 0
         )
-        database.write_now(lambda tx, row=row, who=who: agents.add(tx, replace(row, dialect=who.dialect)))
-    database.write_now(lambda tx: agents.change(tx, NEW.id, features=[REBOOT]))
+        database.write_now(lambda tx, row=row, who=who: agent_store.add(tx, replace(row, dialect=who.dialect)))
+    database.write_now(lambda tx: agent_store.change(tx, NEW.id, features=[REBOOT]))
     yield Plane(database, now)
     database.close()
 
@@ -111,7 +109,7 @@ def test_whatever_ran_at_the_acknowledgement_proves_nothing(
     acknowledged: int, before: int, since: int, timeout: int
 ) -> None:
     asked = {"timeout_seconds": timeout, "reason": ""}
-    running = Operation("r", "t", AGENT.id, "reboot", "running", "host", asked, "u", 0, 0, 0, started_at=acknowledged)
+    running = StoredOrder("r", "t", AGENT.id, "reboot", "running", "host", asked, "u", 0, 0, 0, started_at=acknowledged)
     read = acknowledged + since
     uptime = before + since  # it runs since before the agent acknowledged
     assert not legacy_reboot.confirms_reboot(running, read - uptime)
@@ -119,9 +117,9 @@ def test_whatever_ran_at_the_acknowledgement_proves_nothing(
 
 
 def test_the_same_order_with_the_same_key_reboots_once(plane: Plane) -> None:
-    def place(key: str, **asked: Any) -> tuple[Operation, bool]:
+    def place(key: str, **asked: Any) -> tuple[StoredOrder, bool]:
         request = RebootRequest(agent_id=AGENT.id, **asked)
-        return plane.database.write_now(lambda tx: orders.place(tx, PERSON, "reboot", request, key, plane.now))
+        return plane.database.write_now(lambda tx: order_service.place(tx, PERSON, "reboot", request, key, plane.now))
 
     first, new = place("k")
     assert new
@@ -141,9 +139,9 @@ def test_a_heartbeat_is_no_proof_and_nobody_knows_is_said_in_the_end(plane: Plan
         assert plane.state(on_host) == plane.state(inside) == ("running", None)
     plane.tick(31, [guest(0, "stopped"), guest(0)])
     assert plane.state(on_host) == plane.state(inside) == ("expired", "unknown")
-    found = plane.database.read_now(lambda tx: store.find(tx, inside.id))
+    found = plane.database.read_now(lambda tx: order_store.find(tx, inside.id))
     assert found is not None
-    assert "it is unknown" in service.KIND.to_response(found).explanation
+    assert "it is unknown" in reboot.KIND.to_response(found).explanation
     plane.tick(30, [guest(10)])  # it began, but after the order's time
     assert plane.state(inside) == ("expired", "unknown")
 
@@ -177,21 +175,21 @@ def test_one_reboot_of_a_target_at_a_time_begun_once(plane: Plane) -> None:
     with pytest.raises(Conflict, match="does not start twice"):
         plane.begin(placed)
     with pytest.raises(Conflict, match="no longer be cancelled"):
-        plane.database.write_now(lambda tx: orders.cancel(tx, PERSON, placed.id, plane.now, "reboot"))
+        plane.database.write_now(lambda tx: order_service.cancel(tx, PERSON, placed.id, plane.now, "reboot"))
     plane.tick(301)
     assert plane.place(vmid="100").status == "pending"
 
 
 def test_a_patch_and_a_reboot_wait_for_each_other(plane: Plane) -> None:
     patch = order(plane.now, "patch-1", AGENT)
-    plane.database.write_now(lambda tx: operations.create(tx, replace(patch, target="host", vmid=None)))
+    plane.database.write_now(lambda tx: lifecycle.create(tx, replace(patch, target="host", vmid=None)))
     running = Ack(state="running")
-    plane.database.write_now(lambda tx: lease.acknowledge(tx, AGENT, "patch-1", running, plane.now))
+    plane.database.write_now(lambda tx: leases.acknowledge(tx, AGENT, "patch-1", running, plane.now))
     placed = plane.place()
     assert isinstance(plane.begin(placed).wait, TargetBusy)
-    patched = plane.database.read_now(lambda tx: store.find(tx, "patch-1"))
+    patched = plane.database.read_now(lambda tx: order_store.find(tx, "patch-1"))
     assert patched is not None
-    plane.database.write_now(lambda tx: lease.release(tx, patched, plane.now))
+    plane.database.write_now(lambda tx: leases.release(tx, patched, plane.now))
     told = [record["id"] for record in plane.created()]
     assert told == ["patch-1", placed.id, placed.id]  # told again since its target is free
     assert plane.begin(placed).answer is not None
@@ -209,7 +207,7 @@ def test_what_fails_is_told_in_bounds(plane: Plane) -> None:
             reply = late()
         except Conflict:
             continue
-        assert isinstance(reply, lease.Reply)
+        assert isinstance(reply, leases.Reply)
         assert reply.answer is not None
         assert not reply.answer.proceed
     assert plane.fail(plane.place(), "").reason
@@ -220,7 +218,7 @@ def test_who_may_order_what(plane: Plane) -> None:
         plane.place(VIEWER)
     with pytest.raises(NotFound):
         plane.place(agent=replace(AGENT, id="agent-none"))
-    plane.database.write_now(lambda tx: agents.change(tx, NEW.id, features=[]))
+    plane.database.write_now(lambda tx: agent_store.change(tx, NEW.id, features=[]))
     with pytest.raises(Conflict, match="does not support reboots"):
         plane.place(agent=NEW)
     for wrong in ({"vmid": "qemu/100"}, {"vmid": 100, "lxc_id": "lxc-101"}, {"expires_at": "2001-01-01T00:00:00Z"}):
@@ -228,7 +226,9 @@ def test_who_may_order_what(plane: Plane) -> None:
             plane.place(**wrong)
     placed = plane.place()
     for _ in range(2):
-        ended, _new = plane.database.write_now(lambda tx: orders.cancel(tx, PERSON, placed.id, plane.now, "reboot"))
+        ended, _new = plane.database.write_now(
+            lambda tx: order_service.cancel(tx, PERSON, placed.id, plane.now, "reboot")
+        )
         assert ended.status == "cancelled"
 
 
@@ -248,15 +248,15 @@ def test_the_record_is_that_of_the_older_dialect(plane: Plane) -> None:
     assert [one["status"] for one in states if one] == ["rebooting", "timeout"]
 
 
-def report(plane: Plane, operation: Operation, who: HostAgent = NEW, **said: Any) -> tuple[Operation, bool]:
+def report(plane: Plane, operation: StoredOrder, who: HostAgent = NEW, **said: Any) -> tuple[StoredOrder, bool]:
     result = RebootResult(**{"outcome": "ok", "before": "a", "after": "b", "claim": "c", **said})
-    return plane.database.write_now(lambda tx: orders.end(tx, who, operation.id, result, plane.now, "reboot"))
+    return plane.database.write_now(lambda tx: order_service.end(tx, who, operation.id, result, plane.now, "reboot"))
 
 
-def begun_by_claim(plane: Plane, **asked: Any) -> Operation:
+def begun_by_claim(plane: Plane, **asked: Any) -> StoredOrder:
     placed = plane.place(agent=NEW, **asked)
     running = Ack(state="running", claim="c")
-    reply = plane.database.write_now(lambda tx: lease.acknowledge(tx, NEW, placed.id, running, plane.now))
+    reply = plane.database.write_now(lambda tx: leases.acknowledge(tx, NEW, placed.id, running, plane.now))
     assert reply.answer is not None
     assert reply.answer.lease
     return placed
@@ -268,7 +268,7 @@ def test_an_agent_of_ours_tells_by_which_proof_and_the_first_word_stands(plane: 
     assert plane.state(placed) == ("running", None)
     ended, new = report(plane, placed, reason="It runs anew.")
     assert (ended.status, ended.outcome, new) == ("completed", "ok", True)
-    shown = service.KIND.to_response(ended)
+    shown = reboot.KIND.to_response(ended)
     assert (shown.before, shown.after, shown.explanation) == ("a", "b", "It runs anew.")
     assert not report(plane, placed, outcome="not_rebooted")[1]
     assert plane.place(agent=NEW).status == "pending"
@@ -306,7 +306,7 @@ def test_an_agent_that_never_came_back_is_unknown_and_its_late_word_counts(plane
 
 def test_virtual_machines_are_for_agents_that_can(plane: Plane) -> None:
     placed = plane.place(agent=NEW, vmid="qemu-102")
-    assert (placed.target, service.KIND.to_response(placed).lxc_id) == ("qemu:102", "")
+    assert (placed.target, reboot.KIND.to_response(placed).lxc_id) == ("qemu:102", "")
     assert plane.created()[-1]["target"] == "qemu:102"
     assert plane.place(agent=NEW, vmid="103").target == "lxc:103"
 
@@ -314,7 +314,7 @@ def test_virtual_machines_are_for_agents_that_can(plane: Plane) -> None:
 @pytest.mark.parametrize("force", [False, True])
 def test_whether_a_container_may_be_killed_travels_with_the_order(plane: Plane, force: bool) -> None:
     placed = plane.place(agent=NEW, vmid="101", force=force)
-    assert service.KIND.to_response(placed).force is force
+    assert reboot.KIND.to_response(placed).force is force
     assert plane.created()[-1]["force"] is force
     earlier = replace(placed, request={"reason": "", "timeout_seconds": 300})  # of a release that did not ask
-    assert service.KIND.to_response(earlier).force is False
+    assert reboot.KIND.to_response(earlier).force is False

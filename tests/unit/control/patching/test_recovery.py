@@ -9,10 +9,10 @@ from sqlalchemy import select
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.db.tables import core as tables
-from nanny_ops.control.orders import order_service as order
+from nanny_ops.control.db.tables import core as core_tables
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import find, record_of
-from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import recovery
 from nanny_ops.errors import Forbidden, ValidationFailed
 from nanny_ops.protocol.clock import stamp
@@ -55,7 +55,7 @@ def recover(tx: Tx, now: datetime, kind: str = "reboot", agent: HostAgent = AGEN
 @pytest.mark.parametrize("kind", sorted(recovery.KINDS))
 def test_every_kind_is_recorded_and_can_be_shown(site: Database, now: datetime, kind: str) -> None:
     site.write_now(lambda tx: recover(tx, now, kind))
-    found = site.read_now(lambda tx: store.find(tx, "lost-1"))
+    found = site.read_now(lambda tx: order_store.find(tx, "lost-1"))
     assert found is not None
     assert (find(kind).to_response(found).status, record_of(found)["kind"]) == ("running", kind)
 
@@ -64,10 +64,10 @@ def test_a_lost_reboot_is_in_the_audit_log_once_and_keeps_its_times(site: Databa
     for _ in range(2):
         site.write_now(lambda tx: recover(tx, now))
     result = RebootResult(outcome="ok", before="a", after="b", claim="c")
-    ended, _ = site.write_now(lambda tx: order.end(tx, AGENT, "lost-1", result, now))
+    ended, _ = site.write_now(lambda tx: order_service.end(tx, AGENT, "lost-1", result, now))
     shown = find("reboot").to_response(ended)
     assert (shown.acknowledged_at, shown.finished_at) == tuple(stamp(now - timedelta(minutes=m)) for m in (61, 60))
-    actions = select(tables.audit.c.action).order_by(tables.audit.c.seq)
+    actions = select(core_tables.audit.c.action).order_by(core_tables.audit.c.seq)
     logged = site.read_now(lambda tx: tx.connection.execute(actions).scalars().all())
     assert logged == ["reboot.create", "order.recover", "reboot.end"]
 

@@ -9,13 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import result as service
-from nanny_ops.control.patching.store import patch_store as patches
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import result
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import OperationMismatch
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.clock import micros
@@ -23,37 +23,37 @@ from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, Step
 
-AGENT = HostAgent("agent-1", teams.DEFAULT, "pve1")
+AGENT = HostAgent("agent-1", team_store.DEFAULT, "pve1")
 TOLD = ResultMetadata(operation_id="patch-1", success=True, package_list=[PackageChange(name="nginx", version="2")])
 
 
-def operation(now: datetime) -> Operation:
+def operation(now: datetime) -> StoredOrder:
     asked = {"mode": "apply", "timeout_seconds": 60}
     at = micros(now)
-    return Operation(
-        "patch-1", teams.DEFAULT, AGENT.id, "patch", "pending", "host", asked, "user-1", at, at, at + 10**9
+    return StoredOrder(
+        "patch-1", team_store.DEFAULT, AGENT.id, "patch", "pending", "host", asked, "user-1", at, at, at + 10**9
     )
 
 
 @pytest.fixture
-def placed(database: Database, now: datetime) -> Operation:
-    row = agents.Agent(
+def placed(database: Database, now: datetime) -> StoredOrder:
+    row = agent_store.Agent(
         AGENT.id, AGENT.team_id, "pve1", "debian", "debian", "1", "", "6", "linux", [], "active", micros(now)
     )
-    database.write_now(lambda tx: agents.add(tx, row))
-    return database.write_now(lambda tx: operations.create(tx, operation(now)))
+    database.write_now(lambda tx: agent_store.add(tx, row))
+    return database.write_now(lambda tx: lifecycle.create(tx, operation(now)))
 
 
-def take(database: Database, now: datetime, told: ResultMetadata = TOLD, receipt: str = "a") -> service.Ingested:
-    return database.write_now(lambda tx: service.ingest(tx, AGENT, "patch-1", told, receipt, now))
+def take(database: Database, now: datetime, told: ResultMetadata = TOLD, receipt: str = "a") -> result.Ingested:
+    return database.write_now(lambda tx: result.ingest(tx, AGENT, "patch-1", told, receipt, now))
 
 
-def test_the_same_result_ends_it_once(database: Database, placed: Operation, now: datetime) -> None:
+def test_the_same_result_ends_it_once(database: Database, placed: StoredOrder, now: datetime) -> None:
     first, again = take(database, now), take(database, now + timedelta(seconds=9))
     assert (first.operation.status, first.operation.outcome) == ("completed", "ok")
     assert (first.new, first.counts, again.new, again.counts) == (True, True, False, True)
     assert first.message == again.message
-    assert database.read_now(lambda tx: patches.changes_of(tx, placed.id)) == TOLD.package_list
+    assert database.read_now(lambda tx: patch_store.changes_of(tx, placed.id)) == TOLD.package_list
 
 
 @pytest.mark.usefixtures("placed")
@@ -63,9 +63,9 @@ def test_a_second_result_does_not_count(database: Database, now: datetime) -> No
     assert (second.counts, second.new, second.operation.status) == (False, False, "completed")
 
 
-def test_an_expired_order_gets_its_true_end(database: Database, placed: Operation, now: datetime) -> None:
+def test_an_expired_order_gets_its_true_end(database: Database, placed: StoredOrder, now: datetime) -> None:
     late = now + timedelta(days=1)
-    database.write_now(lambda tx: operations.sweep(tx, late))
+    database.write_now(lambda tx: lifecycle.sweep(tx, late))
     taken = take(database, late, replace(TOLD, started_at="2026-01-31T02:00:05Z"))
     assert taken.operation.status == "completed"
     assert taken.operation.result is not None
@@ -91,7 +91,7 @@ def test_odd_words_do_not_cost_the_result(database: Database, now: datetime) -> 
 )
 def test_the_worse_word_counts(status: str, success: bool, said: str) -> None:
     held = replace(operation(datetime.fromisoformat("2026-01-31T02:00:00Z")), status=status)
-    to, outcome, reason = service.verdict(held, replace(TOLD, success=success, outcome=said))
+    to, outcome, reason = result.verdict(held, replace(TOLD, success=success, outcome=said))
     good = success and (said in {"", "strange"} or said in GOOD)
     assert (to is Status.COMPLETED) == (outcome in GOOD) == good
     assert to in MOVES[Status(status)] or to == status or Status.FAILED not in MOVES[Status(status)]
@@ -101,17 +101,17 @@ def test_the_worse_word_counts(status: str, success: bool, said: str) -> None:
 @pytest.mark.parametrize("changes", [{"timestamp": "2026-01-01T00:00:00Z"}, {}])
 def test_the_moment_of_sending_is_not_essential(now: datetime, changes: dict[str, Any]) -> None:
     held = operation(now)
-    assert service.identity_fields(held, replace(TOLD, **changes)) == service.identity_fields(held, TOLD)
-    assert service.identity_fields(held, replace(TOLD, duration=1)) != service.identity_fields(held, TOLD)
+    assert result.identity_fields(held, replace(TOLD, **changes)) == result.identity_fields(held, TOLD)
+    assert result.identity_fields(held, replace(TOLD, duration=1)) != result.identity_fields(held, TOLD)
     with pytest.raises(OperationMismatch):
-        service.identity_fields(held, replace(TOLD, operation_id="other"))
+        result.identity_fields(held, replace(TOLD, operation_id="other"))
 
 
 def test_a_report_is_kept_and_tells_exceptions_from_exclusions(
-    database: Database, placed: Operation, now: datetime
+    database: Database, placed: StoredOrder, now: datetime
 ) -> None:
     held = {**placed.request, "holds": [{"name": "nginx", "reason": "r", "expires_at": "", "scope": "guest"}]}
-    database.write_now(lambda tx: operations.store.change(tx, placed.id, request=held))
+    database.write_now(lambda tx: lifecycle.order_store.change(tx, placed.id, request=held))
     left = [
         RemainingPackage(name="nginx", why="excluded"),
         RemainingPackage(name="bash", why="excluded"),
@@ -121,10 +121,10 @@ def test_a_report_is_kept_and_tells_exceptions_from_exclusions(
     report = PatchReport(left=left, steps=[Step(name="script", reason="a\0b\x1b")], not_refreshed=told_of)
     size = [PackageChange(name="a", version="2", size=7)]
     take(database, now, replace(TOLD, report=report, package_list=size))
-    told = database.read_now(lambda tx: patches.report_of(tx, placed.id))
+    told = database.read_now(lambda tx: patch_store.report_of(tx, placed.id))
     assert told is not None
     back = patch_report.restored(told)
     assert [one.why for one in back.left] == ["exception", "excluded", "held"]
     assert back.not_refreshed == ["https://ops:*******@example.com/debian stable InRelease"]
     assert back.steps[0].reason == "a\N{REPLACEMENT CHARACTER}b\N{REPLACEMENT CHARACTER}"
-    assert database.read_now(lambda tx: patches.changes_of(tx, placed.id)) == size
+    assert database.read_now(lambda tx: patch_store.changes_of(tx, placed.id)) == size

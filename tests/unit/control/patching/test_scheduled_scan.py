@@ -5,13 +5,13 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import patch_status as upkeep
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching import scheduled_scan as service
+from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import scheduled_scan
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Status
 from tests.unit.control import batch_site
@@ -28,24 +28,24 @@ class Site:
         batch_site.build(database, now)
         self.database, self.now = database, now
 
-    def tick(self) -> list[Operation]:
+    def tick(self) -> list[StoredOrder]:
         """Let five minutes pass and return what is ordered."""
         self.now += timedelta(minutes=5)
 
-        def write(tx: Tx) -> list[Operation]:
+        def write(tx: Tx) -> list[StoredOrder]:
             for key in ("a1", "a2"):
-                agents.change(tx, key, last_seen=micros(self.now))
-            return service.place(tx, service.find_due(tx, DAY, self.now), self.now)
+                agent_store.change(tx, key, last_seen=micros(self.now))
+            return scheduled_scan.place(tx, scheduled_scan.find_due(tx, DAY, self.now), self.now)
 
         return self.database.write_now(write)
 
-    def end(self, placed: list[Operation]) -> None:
+    def end(self, placed: list[StoredOrder]) -> None:
         for one in placed:
             self.database.write_now(
-                lambda tx, one=one: operations.move(tx, store.find(tx, one.id), Status.FAILED, self.now)  # type: ignore[misc,arg-type]
+                lambda tx, one=one: lifecycle.move(tx, order_store.find(tx, one.id), Status.FAILED, self.now)  # type: ignore[misc,arg-type]
             )
 
-    def first_hours(self) -> list[Operation]:
+    def first_hours(self) -> list[StoredOrder]:
         """Return what is ordered within two hours; each order ends before the next tick."""
         found = []
         for _ in range(24):
@@ -83,26 +83,28 @@ def test_nothing_is_ordered_in_the_first_minutes_and_one_target_of_an_agent_at_a
 
 def test_what_cannot_be_ordered_is_noted_with_its_reason(site: Site) -> None:
     site.first_hours()
-    rows, _ = site.database.read_now(lambda tx: upkeep.page(tx, PERSON, upkeep.TargetFilter(), 100, 0, site.now))
+    rows, _ = site.database.read_now(
+        lambda tx: patch_status.page(tx, PERSON, patch_status.TargetFilter(), 100, 0, site.now)
+    )
     odd = next(row for row in rows if row.name == "alp")  # it runs a distribution that no script is for
     assert (odd.state, "script" in odd.why) == ("unknown", True)
 
 
 def test_an_agent_that_is_silent_is_not_asked(site: Site) -> None:
     site.now += timedelta(days=2)
-    assert site.database.read_now(lambda tx: service.find_due(tx, DAY, site.now)) == []
-    assert site.database.read_now(lambda tx: agents.get(tx, "a1", [TEAM])) is not None
+    assert site.database.read_now(lambda tx: scheduled_scan.find_due(tx, DAY, site.now)) == []
+    assert site.database.read_now(lambda tx: agent_store.get(tx, "a1", [TEAM])) is not None
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_more_agents_cost_no_more_queries(site: Site) -> None:
-    def read(tx: Tx) -> list[service.Target]:
-        return service.find_due(tx, DAY, site.now)
+    def read(tx: Tx) -> list[scheduled_scan.Target]:
+        return scheduled_scan.find_due(tx, DAY, site.now)
 
     before = cost_of(site.database, read).queries
-    known = site.database.read_now(lambda tx: agents.find(tx, "a1"))
+    known = site.database.read_now(lambda tx: agent_store.find(tx, "a1"))
     assert known is not None
     for number in range(5):
         more = replace(known, id=f"more-{number}", last_seen=micros(site.now))
-        site.database.write_now(lambda tx, more=more: agents.add(tx, more))
+        site.database.write_now(lambda tx, more=more: agent_store.add(tx, more))
     assert cost_of(site.database, read).queries == before

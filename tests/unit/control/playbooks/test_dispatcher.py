@@ -14,12 +14,12 @@ import pytest
 from sqlalchemy import insert
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.orders import order_service as orders
-from nanny_ops.control.playbooks import runs as service
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.dispatcher import PlaybookRunner
 from nanny_ops.control.playbooks.folder import Folder, Folders, RunResult
@@ -29,7 +29,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import MachineError
 from nanny_ops.protocol.playbook_run import PlaybookRun, PlaybookRunRequest, RunOutcome
 
-ADMIN = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "admin"})
+ADMIN = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "admin"})
 OK = RunResult(outcome=RunOutcome.OK, reason="", exit_code=0)
 pytestmark = [pytest.mark.anyio, pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 
@@ -67,13 +67,13 @@ class Site:
         digest, home, settings = self.catalogue.digest(entry), self.folders.home, self.settings
         who = replace(ADMIN, roles={**ADMIN.roles, team_id: "admin"}) if team_id else ADMIN
         placed, _ = self.database.write_now(
-            lambda tx: service.place(tx, who, request, entry, digest, home, settings, self.now)
+            lambda tx: playbook_run.place(tx, who, request, entry, digest, home, settings, self.now)
         )
         return placed.id
 
     def shown(self, key: str) -> PlaybookRun:
         """Return a run as people see it."""
-        return KIND.to_response(self.database.read_now(lambda tx: orders.get(tx, ADMIN, key)))
+        return KIND.to_response(self.database.read_now(lambda tx: order_service.get(tx, ADMIN, key)))
 
     def _launch(self, folder: Folder, token: str) -> None:
         self.launched.append(folder.path.name)
@@ -146,7 +146,7 @@ async def test_a_new_conductor_goes_on_where_the_old_one_stopped(site: Site) -> 
         assert await old.step()
         happened(folder, "host")
         assert await site.runner().step()
-    told, _ = site.database.read_now(lambda tx: service.list_events(tx, ADMIN, key, 50, 0, 0, datetime.now(UTC)))
+    told, _ = site.database.read_now(lambda tx: playbook_run.list_events(tx, ADMIN, key, 50, 0, 0, datetime.now(UTC)))
     assert [one["kind"] for one in told] == ["play", "task", "host"]
     assert site.launched == [key]
 
@@ -196,7 +196,7 @@ async def test_a_cancelled_run_is_asked_to_end(site: Site) -> None:
     await runner.step()
     folder = site.folders.of(key)
     with folder.held():
-        site.database.write_now(lambda tx: orders.cancel(tx, ADMIN, key, site.now))
+        site.database.write_now(lambda tx: order_service.cancel(tx, ADMIN, key, site.now))
         assert await runner.step()
         assert folder.cancelled
 
@@ -212,7 +212,7 @@ async def test_what_does_not_end_when_it_must_is_killed(site: Site, cancelled: b
     ):
         one.stdout.readline()  # Popen returns before /proc shows the environment
         if cancelled:
-            site.database.write_now(lambda tx: orders.cancel(tx, ADMIN, key, site.now))
+            site.database.write_now(lambda tx: order_service.cancel(tx, ADMIN, key, site.now))
         site.now += timedelta(seconds=59)
         await runner.step()
         assert one.poll() is None

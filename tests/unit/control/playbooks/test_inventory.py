@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams as team_table
@@ -20,14 +20,14 @@ EVIL = "{{ lookup('pipe', 'id') }}"
 
 
 def _agent(name: str, ip: str, **more: Any) -> Agent:
-    values = {"team_id": teams.DEFAULT, "hostname": name, "primary_ip": ip, "status": "active", **more}
+    values = {"team_id": team_store.DEFAULT, "hostname": name, "primary_ip": ip, "status": "active", **more}
     rest = {"platform": "debian", "platform_family": "debian", "version": "1", "kernel_version": "6", "os_type": "x"}
     return Agent(**{"id": f"agent-{name}-{ip}"[:64], "all_ips": [], "created_at": 0, **rest, **values})
 
 
 def _guest(vmid: int, name: str, **more: Any) -> dict[str, Any]:
     return {
-        "id": f"guest-{vmid}", "team_id": teams.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": name,
+        "id": f"guest-{vmid}", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": name,
         "node": "pve 1", "status": "running", "ostype": "debian", "tags": "web;db-1", "reported_by": "agent-1",
         "body": {"addresses": ["127.0.0.1", f"10.0.1.{vmid}/24"]}, "created_at": 0, "updated_at": 0, **more,
     }  # fmt: skip
@@ -51,13 +51,13 @@ def inventory(database: Database, now: datetime) -> playbook_inventory.Inventory
         lambda tx: tx.connection.execute(team_table.insert().values(id="team-other", name="o", created_at=micros(now)))
     )
     for one in there:
-        database.write_now(lambda tx, one=one: agents.add(tx, one))  # type: ignore[misc]
+        database.write_now(lambda tx, one=one: agent_store.add(tx, one))  # type: ignore[misc]
     rows = [_guest(100, "web1"), _guest(101, "stopped", status="stopped"), _guest(102, "mute", body={})]
     rows += [_guest(103, "odd", tags=EVIL), _guest(104, "foreign", team_id="team-other")]
     rows += [_guest(106, "beside", tags="", body={"addresses": ["10.0.1.104/24", "10.0.0.6/24"]})]
     rows += [_guest(105, "zoned", body={"addresses": [f"2001:db8::2%{EVIL}/64"]})]
     database.write_now(lambda tx: tx.connection.execute(guests.insert(), rows))
-    return database.read_now(lambda tx: playbook_inventory.build(tx, teams.DEFAULT))
+    return database.read_now(lambda tx: playbook_inventory.build(tx, team_store.DEFAULT))
 
 
 def test_what_can_be_reached_is_there_and_nothing_else(inventory: playbook_inventory.Inventory) -> None:
@@ -96,10 +96,10 @@ def test_new_hosts_come_beside_those_that_are_known(inventory: playbook_inventor
 
 
 def test_machines_of_a_lab_are_marked_and_no_run_gets_them(database: Database) -> None:
-    database.write_now(lambda tx: agents.add(tx, _agent("pve1", "192.0.2.11", all_ips=["172.17.0.1"])))
+    database.write_now(lambda tx: agent_store.add(tx, _agent("pve1", "192.0.2.11", all_ips=["172.17.0.1"])))
     rows = [_guest(100, "web1", body={"addresses": ["198.51.100.20/24", "10.0.0.9/24"]}), _guest(101, "real")]
     database.write_now(lambda tx: tx.connection.execute(guests.insert(), rows))
-    found = database.read_now(lambda tx: playbook_inventory.build(tx, teams.DEFAULT))
+    found = database.read_now(lambda tx: playbook_inventory.build(tx, team_store.DEFAULT))
     found.add_new_hosts({"new1": "2001:db8::9"})
     assert {name for name, about in found.hosts.items() if "ansible_host" in about} == {"real"}
     assert set(found.only([])["all"]["hosts"]) == {"real"}
@@ -112,10 +112,10 @@ def test_machines_of_a_lab_are_marked_and_no_run_gets_them(database: Database) -
 
 
 def test_no_host_is_taken_for_the_control_plane_or_for_a_group(database: Database) -> None:
-    database.write_now(lambda tx: agents.add(tx, _agent("localhost", "10.0.0.1")))
+    database.write_now(lambda tx: agent_store.add(tx, _agent("localhost", "10.0.0.1")))
     rows = [_guest(100, "127.0.0.1"), _guest(101, "agents"), _guest(102, "tag_prod"), _guest(103, "localhost.lan")]
     database.write_now(lambda tx: tx.connection.execute(guests.insert(), rows))
-    found = database.read_now(lambda tx: playbook_inventory.build(tx, teams.DEFAULT))
+    found = database.read_now(lambda tx: playbook_inventory.build(tx, team_store.DEFAULT))
     assert len(found.hosts) == 5
     assert not {"localhost", "127.0.0.1", "agents", "tag_prod"} & found.hosts.keys()
     assert {"127.0.0.1-100", "localhost.lan"} <= found.hosts.keys()

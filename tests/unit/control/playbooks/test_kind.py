@@ -5,16 +5,13 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from nanny_ops.control.accounts.store import audit_store as audit
+from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.activity import watch
-from nanny_ops.control.admin.store import retention_store as retention
-from nanny_ops.control.admin.store import team_content_store as team_content
+from nanny_ops.control.admin.store import retention_store, team_content_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.orders import lifecycle as operation
-from nanny_ops.control.orders import order_kind
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import order_store as store
-from nanny_ops.control.orders.store.order_store import Operation
+from nanny_ops.control.orders import lifecycle, order_kind, order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict
@@ -25,7 +22,10 @@ from tests.unit.control.playbooks.test_runs import ADMIN, ENTRY, OK, end, place
 
 def test_a_run_is_listed_and_followed_as_an_order(database: Database, now: datetime) -> None:
     run = end(database, place(database, now, check=True), OK, now)
-    assert database.read_now(lambda tx: store.page(tx, None, ADMIN.teams, 9, 0, id=run.id[4:10].upper())) == ([run], 1)
+    assert database.read_now(lambda tx: order_store.page(tx, None, ADMIN.teams, 9, 0, id=run.id[4:10].upper())) == (
+        [run],
+        1,
+    )
     shown = order_kind.to_order(run)
     assert (shown.kind, shown.agent_id, shown.target, shown.expires_at) == ("playbook", "", "fleet", None)
     assert (shown.spec["playbook"], "host_keys" in shown.spec) == ("touch", False)
@@ -36,9 +36,9 @@ def test_a_run_is_listed_and_followed_as_an_order(database: Database, now: datet
 
 def test_the_audit_log_keeps_its_actions(database: Database, now: datetime) -> None:
     run = place(database, now, check=True)
-    ended = [database.write_now(lambda tx: order.cancel(tx, ADMIN, run.id, now))[1] for _ in range(2)]
+    ended = [database.write_now(lambda tx: order_service.cancel(tx, ADMIN, run.id, now))[1] for _ in range(2)]
     assert ended == [True, False]
-    rows, _ = database.read_now(lambda tx: audit.page(tx, audit.Filter(teams=None, object=run.id), 10, 0))
+    rows, _ = database.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None, object=run.id), 10, 0))
     assert [row.action for row in rows] == ["playbook.end", "playbook.cancel", "playbook.run"]
     assert json.loads(rows[0].detail) == {"playbook": "touch", "outcome": "cancelled"}
 
@@ -48,13 +48,13 @@ def test_expiry_and_retention_of_other_orders_leave_runs_alone(database: Databas
     end(database, ended, OK, now)
     database.write_now(lambda tx: playbook_run.begin(tx, running.id, now))
     later = now + timedelta(days=999)
-    assert database.write_now(lambda tx: operation.sweep(tx, later)) == []
-    assert database.write_now(lambda tx: retention.old(tx, micros(later), micros(later), 9)) == []
-    assert database.read_now(lambda tx: team_content.count(tx, ended.team_id, 0)) == {"open playbook runs": 2}
+    assert database.write_now(lambda tx: lifecycle.sweep(tx, later)) == []
+    assert database.write_now(lambda tx: retention_store.old(tx, micros(later), micros(later), 9)) == []
+    assert database.read_now(lambda tx: team_content_store.count(tx, ended.team_id, 0)) == {"open playbook runs": 2}
 
 
 def test_a_key_returns_the_same_run(database: Database, now: datetime) -> None:
-    def submit(tx: Tx, note: str = "x") -> tuple[Operation, bool]:
+    def submit(tx: Tx, note: str = "x") -> tuple[StoredOrder, bool]:
         request = PlaybookRunRequest(playbook="touch", check=True, vars={"note": note})
         return playbook_run.place(tx, ADMIN, request, ENTRY, "d1", "home-1", Settings(), now, "key")
 

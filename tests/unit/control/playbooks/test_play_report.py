@@ -6,19 +6,19 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.admin import retention
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.events.store import event_store as events
-from nanny_ops.control.playbooks import play_report as service
-from nanny_ops.control.playbooks.store import play_report_store as store
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.playbooks import play_report
+from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.control.playbooks.store.play_report_store import Report
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.play_report import MAX_CHARACTERS, PlayHost, PlayReportRequest, PlayTask
 
-PERSON = Person("user-1", "op@example.com", "op", False, {teams.DEFAULT: "operator"})
-VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {teams.DEFAULT: "viewer"})
+PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
+VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {team_store.DEFAULT: "viewer"})
 STRANGER = Person("user-3", "other@example.com", "other", False, {"team-other": "operator"})
 LEAKY = PlayTask(host="pve1", task="Write", state="changed", message="token: abcdef", diff="-a\n+password=hunter2\n")
 HIDDEN = PlayTask(host="pve1", task="Hide", state="failed", hidden=True, message="abc", diff="abc")
@@ -39,7 +39,7 @@ def asked(**more: Any) -> PlayReportRequest:
 def take(
     database: Database, now: datetime, said: PlayReportRequest, key: str = "", who: Person = PERSON
 ) -> tuple[Report, bool]:
-    return database.write_now(lambda tx: service.ingest(tx, who, said, key, now))
+    return database.write_now(lambda tx: play_report.ingest(tx, who, said, key, now))
 
 
 def test_a_report_is_taken_once_and_told_once(database: Database, now: datetime) -> None:
@@ -49,27 +49,27 @@ def test_a_report_is_taken_once_and_told_once(database: Database, now: datetime)
     assert (again.id, new) == (first.id, False)
     with pytest.raises(Conflict, match="another request"):
         take(database, now, asked(check=False), "k")
-    (told,) = [one for one in database.read_now(lambda tx: events.after(tx, 0, 10)) if one.kind == "play.ended"]
+    (told,) = [one for one in database.read_now(lambda tx: event_store.after(tx, 0, 10)) if one.kind == "play.ended"]
     counted = {"check": True, "outcome": "changed", "hosts": 2, "changed": 1, "failed": 0, "unreachable": 0}
     assert told.payload["record"]["detail"] == counted
 
 
 def test_secrets_become_stars_and_what_is_hidden_has_its_name_alone(database: Database, now: datetime) -> None:
     made, _ = take(database, now, asked())
-    report = database.read_now(lambda tx: service.visible(tx, PERSON, made.id))
-    leaky, hidden = database.read_now(lambda tx: service.detail(tx, PERSON, report.id, now)).tasks
+    report = database.read_now(lambda tx: play_report.visible(tx, PERSON, made.id))
+    leaky, hidden = database.read_now(lambda tx: play_report.detail(tx, PERSON, report.id, now)).tasks
     assert (leaky.message, leaky.diff) == ("token: ******", "-a\n+password=*******\n")
     assert (hidden.task, hidden.message, hidden.diff) == ("Hide", "", "")
-    seen = database.read_now(lambda tx: service.detail(tx, VIEWER, report.id, now)).tasks
+    seen = database.read_now(lambda tx: play_report.detail(tx, VIEWER, report.id, now)).tasks
     assert [(one.message, one.diff) for one in seen] == [("hidden: needs the role operator", ""), ("", "")]
 
 
 def test_a_report_belongs_to_a_team(database: Database, now: datetime) -> None:
     made, _ = take(database, now, asked())
     with pytest.raises(NotFound):
-        database.read_now(lambda tx: service.visible(tx, STRANGER, made.id))
+        database.read_now(lambda tx: play_report.visible(tx, STRANGER, made.id))
     with pytest.raises(NotFound):
-        take(database, now, asked(team_id=teams.DEFAULT), who=STRANGER)
+        take(database, now, asked(team_id=team_store.DEFAULT), who=STRANGER)
     with pytest.raises(Forbidden):
         take(database, now, asked(), who=VIEWER)
 
@@ -109,13 +109,18 @@ def test_lists_are_narrowed_and_old_ones_go(database: Database, now: datetime) -
     young, _ = take(database, now, asked(check=False))
 
     def listed(**filters: Any) -> list[str]:
-        return [one.id for one in database.read_now(lambda tx: store.page(tx, [teams.DEFAULT], 50, 0, **filters))[0]]
+        return [
+            one.id
+            for one in database.read_now(lambda tx: play_report_store.page(tx, [team_store.DEFAULT], 50, 0, **filters))[
+                0
+            ]
+        ]
 
     assert listed() == [young.id, old.id]
     assert listed(checking=True, outcome="changed") == [old.id]
     database.write_now(lambda tx: retention.delete_old(tx, Settings(), now))
     assert listed() == [young.id]
-    database.write_now(lambda tx: store.delete_excess(tx, 1))
+    database.write_now(lambda tx: play_report_store.delete_excess(tx, 1))
     assert listed() == [young.id]
-    database.write_now(lambda tx: store.delete_excess(tx, 0))
+    database.write_now(lambda tx: play_report_store.delete_excess(tx, 0))
     assert listed() == []

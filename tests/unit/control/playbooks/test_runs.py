@@ -9,25 +9,24 @@ import pytest
 
 from nanny_ops.control.accounts import tokens
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import audit_store as audit
-from nanny_ops.control.accounts.store import team_store as teams
-from nanny_ops.control.activity import event as events
+from nanny_ops.control.accounts.store import audit_store, team_store
+from nanny_ops.control.activity import event as activity_event
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
-from nanny_ops.control.playbooks import runs as service
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.catalogue import Entry
 from nanny_ops.control.playbooks.folder import RunResult
 from nanny_ops.control.playbooks.kind import KIND
-from nanny_ops.control.playbooks.store import playbook_run_store as store
+from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, TokenExpired, TokenInvalid, ValidationFailed
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.playbook import Playbook, PlaybookOption
 from nanny_ops.protocol.playbook_run import NewHost, PlaybookRunRequest, RunOutcome
 
-ADMIN = Person("user-1", "a@example.com", "a", False, {teams.DEFAULT: "admin"})
-OPERATOR = Person("user-2", "o@example.com", "o", False, {teams.DEFAULT: "operator"})
+ADMIN = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "admin"})
+OPERATOR = Person("user-2", "o@example.com", "o", False, {team_store.DEFAULT: "operator"})
 PROGRAM = replace(ADMIN, scopes=["patch"])
 NOTE = PlaybookOption(name="note", type="str", required=False)
 ENTRY = Entry(
@@ -36,18 +35,20 @@ ENTRY = Entry(
 OK = RunResult(outcome=RunOutcome.OK, reason="", exit_code=0, hosts={"pve1": {"ok": 1}})
 
 
-def place(database: Database, now: datetime, person: Person = ADMIN, **asked: Any) -> Operation:
+def place(database: Database, now: datetime, person: Person = ADMIN, **asked: Any) -> StoredOrder:
     """Order a run of the one playbook; ``digest`` is that of its files."""
     digest, home = asked.pop("digest", "d1"), asked.pop("home", "home-1")
     request = PlaybookRunRequest(playbook="touch", **asked)
-    return database.write_now(lambda tx: service.place(tx, person, request, ENTRY, digest, home, Settings(), now))[0]
+    return database.write_now(lambda tx: playbook_run.place(tx, person, request, ENTRY, digest, home, Settings(), now))[
+        0
+    ]
 
 
-def end(database: Database, run: Operation, ending: RunResult, now: datetime) -> Operation:
+def end(database: Database, run: StoredOrder, ending: RunResult, now: datetime) -> StoredOrder:
     """Have a run begin and end."""
-    database.write_now(lambda tx: service.begin(tx, run.id, now))
-    database.write_now(lambda tx: service.end(tx, run.id, ending, now))
-    return database.write_now(lambda tx: order.get(tx, ADMIN, run.id))
+    database.write_now(lambda tx: playbook_run.begin(tx, run.id, now))
+    database.write_now(lambda tx: playbook_run.end(tx, run.id, ending, now))
+    return database.write_now(lambda tx: order_service.get(tx, ADMIN, run.id))
 
 
 @pytest.mark.parametrize("person", [OPERATOR, PROGRAM])
@@ -56,8 +57,8 @@ def test_only_admins_order_and_cancel(database: Database, now: datetime, person:
         place(database, now, person, check=True)
     run = place(database, now, check=True)
     with pytest.raises(Forbidden):
-        database.write_now(lambda tx: order.cancel(tx, person, run.id, now)[0])
-    assert database.read_now(lambda tx: order.get(tx, person, run.id)) == run
+        database.write_now(lambda tx: order_service.cancel(tx, person, run.id, now)[0])
+    assert database.read_now(lambda tx: order_service.get(tx, person, run.id)) == run
 
 
 def test_a_run_that_changes_needs_a_good_check_of_the_same(database: Database, now: datetime) -> None:
@@ -85,12 +86,12 @@ def test_without_a_check_there_is_a_reason_and_it_is_audited(database: Database,
         place(database, now, no_check_first=True, reason=" ")
     run = place(database, now, no_check_first=True, reason="the check cannot know")
     assert KIND.to_response(run).unchecked_reason == "the check cannot know"
-    rows, _ = database.read_now(lambda tx: audit.page(tx, audit.Filter(teams=None, object=run.id), 10, 0))
+    rows, _ = database.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None, object=run.id), 10, 0))
     assert "the check cannot know" in rows[0].detail
 
 
 def test_what_waits_is_bounded(database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service, "MAX_WAITING", 1)
+    monkeypatch.setattr(playbook_run, "MAX_WAITING", 1)
     place(database, now, check=True)
     with pytest.raises(Conflict, match="already queued"):
         place(database, now, check=True)
@@ -99,76 +100,76 @@ def test_what_waits_is_bounded(database: Database, now: datetime, monkeypatch: p
 
 def test_what_waits_is_cancelled_at_once_and_what_runs_is_asked(database: Database, now: datetime) -> None:
     waiting = place(database, now, check=True)
-    assert database.write_now(lambda tx: order.cancel(tx, ADMIN, waiting.id, now)[0]).status == "cancelled"
-    assert not database.write_now(lambda tx: service.begin(tx, waiting.id, now))
+    assert database.write_now(lambda tx: order_service.cancel(tx, ADMIN, waiting.id, now)[0]).status == "cancelled"
+    assert not database.write_now(lambda tx: playbook_run.begin(tx, waiting.id, now))
     running = place(database, now, check=True)
-    database.write_now(lambda tx: service.begin(tx, running.id, now))
-    asked = database.write_now(lambda tx: order.cancel(tx, ADMIN, running.id, now)[0])
+    database.write_now(lambda tx: playbook_run.begin(tx, running.id, now))
+    asked = database.write_now(lambda tx: order_service.cancel(tx, ADMIN, running.id, now)[0])
     assert (asked.status, KIND.to_response(asked).cancel_requested_at is not None) == ("running", True)
     ended = end(database, place(database, now, check=True), OK, now)
     with pytest.raises(Conflict):
-        database.write_now(lambda tx: order.cancel(tx, ADMIN, ended.id, now)[0])
+        database.write_now(lambda tx: order_service.cancel(tx, ADMIN, ended.id, now)[0])
 
 
 def test_a_run_ends_once_and_is_told_in_order(database: Database, now: datetime) -> None:
     run = place(database, now, check=True)
-    database.write_now(lambda tx: service.begin(tx, run.id, now))
+    database.write_now(lambda tx: playbook_run.begin(tx, run.id, now))
     lines = [{"kind": "play", "at": "", "play": "P"}, {"kind": "host", "at": "", "host": "pve1", "state": "ok"}]
-    database.write_now(lambda tx: service.ingest(tx, run.id, lines, now))
+    database.write_now(lambda tx: playbook_run.ingest(tx, run.id, lines, now))
     ended = end(database, run, OK, now)
     assert end(database, run, replace(OK, outcome=RunOutcome.UNKNOWN), now) == ended
     shown = KIND.to_response(ended)
     assert (shown.status, shown.outcome, shown.events, shown.hosts["pve1"].ok) == ("completed", "ok", 2, 1)
-    told, total = database.read_now(lambda tx: service.list_events(tx, ADMIN, run.id, 50, 0, 0, now))
+    told, total = database.read_now(lambda tx: playbook_run.list_events(tx, ADMIN, run.id, 50, 0, 0, now))
     assert [one["kind"] for one in told] == ["play", "host", "ended"]
     assert total == 3
     behind = told[0]["seq"]
-    later, _ = database.read_now(lambda tx: service.list_events(tx, ADMIN, run.id, 50, 0, behind, now))
+    later, _ = database.read_now(lambda tx: playbook_run.list_events(tx, ADMIN, run.id, 50, 0, behind, now))
     assert [one["kind"] for one in later] == ["host", "ended"]
-    fleet, _ = database.read_now(lambda tx: events.page(tx, ADMIN, 50, 0, "playbook", "", 0))
+    fleet, _ = database.read_now(lambda tx: activity_event.page(tx, ADMIN, 50, 0, "playbook", "", 0))
     assert [one["kind"] for one in fleet] == ["playbook.ended", "playbook.started", "playbook.ordered"]
 
 
 def test_a_run_says_whom_it_leaves_out(database: Database, now: datetime) -> None:
     new = [NewHost(name="web1", address="192.0.2.9")]
     request = PlaybookRunRequest(playbook="touch", new_hosts=new)
-    scope = database.read_now(lambda tx: service.scope(tx, ADMIN, request))
+    scope = database.read_now(lambda tx: playbook_run.scope(tx, ADMIN, request))
     assert (scope.hosts, list(scope.excluded)) == ([], ["web1"])
     run = place(database, now, check=True, new_hosts=new)
-    given, excluded = database.read_now(lambda tx: service.inventory(tx, run))
+    given, excluded = database.read_now(lambda tx: playbook_run.inventory(tx, run))
     assert given["all"]["hosts"] == {}
     for _ in range(2):  # begun once more after its process was lost
-        database.write_now(lambda tx: service.exclude(tx, run.id, excluded, now))
+        database.write_now(lambda tx: playbook_run.exclude(tx, run.id, excluded, now))
     nothing = RunResult(outcome=RunOutcome.NOTHING_TO_DO, reason="No host matched.")
     shown = KIND.to_response(end(database, run, nothing, now))
     assert shown.excluded == excluded
     assert shown.reason.startswith("No host matched. web1 was left out")
-    told, _ = database.read_now(lambda tx: service.list_events(tx, ADMIN, run.id, 50, 0, 0, now))
+    told, _ = database.read_now(lambda tx: playbook_run.list_events(tx, ADMIN, run.id, 50, 0, 0, now))
     assert [one["kind"] for one in told] == ["excluded", "ended"]
     assert told[0]["message"].startswith("web1 was left out")
 
 
 def test_what_nobody_follows_any_more_is_unknown(database: Database, now: datetime) -> None:
     run = place(database, now, check=True)
-    database.write_now(lambda tx: service.begin(tx, run.id, now))
+    database.write_now(lambda tx: playbook_run.begin(tx, run.id, now))
     for home, later, status in (
         ("home-2", timedelta(minutes=1), "running"),
         ("home-1", timedelta(hours=1), "running"),
         ("home-2", timedelta(hours=1), "failed"),
     ):
-        database.write_now(lambda tx, home=home, later=later: service.abandon(tx, home, now + later))  # type: ignore[misc]
-        assert database.read_now(lambda tx: order.get(tx, ADMIN, run.id)).status == status
+        database.write_now(lambda tx, home=home, later=later: playbook_run.abandon(tx, home, now + later))  # type: ignore[misc]
+        assert database.read_now(lambda tx: order_service.get(tx, ADMIN, run.id)).status == status
 
 
 def test_old_runs_go_by_age_and_by_number(database: Database, now: datetime) -> None:
     runs = [end(database, place(database, now, check=True), OK, now + timedelta(seconds=n)) for n in range(3)]
     terms = Settings(playbook_keep_runs=2)
-    assert database.write_now(lambda tx: service.delete_old(tx, "home-1", terms, now)) == [runs[0].id]
+    assert database.write_now(lambda tx: playbook_run.delete_old(tx, "home-1", terms, now)) == [runs[0].id]
     later = now + timedelta(days=31)
-    assert len(database.write_now(lambda tx: service.delete_old(tx, "home-1", Settings(), later))) == 2
+    assert len(database.write_now(lambda tx: playbook_run.delete_old(tx, "home-1", Settings(), later))) == 2
     with pytest.raises(NotFound):
-        database.read_now(lambda tx: order.get(tx, ADMIN, runs[1].id))
-    assert database.read_now(lambda tx: store.open_of(tx, "home-1")) == []
+        database.read_now(lambda tx: order_service.get(tx, ADMIN, runs[1].id))
+    assert database.read_now(lambda tx: playbook_run_store.open_of(tx, "home-1")) == []
 
 
 def test_admins_of_a_team_name_hosts_that_nobody_knows(database: Database, now: datetime) -> None:
@@ -177,14 +178,14 @@ def test_admins_of_a_team_name_hosts_that_nobody_knows(database: Database, now: 
 
     def aim(person: Person, **asked: Any) -> None:
         request = PlaybookRunRequest(playbook="touch", **asked)
-        database.read_now(lambda tx: service.check_limit(tx, person, request))
+        database.read_now(lambda tx: playbook_run.check_limit(tx, person, request))
 
     aim(ADMIN, new_hosts=new, host_keys=[line], limit=["new"])
     with pytest.raises(ValidationFailed, match="ssh-keyscan"):
         aim(ADMIN, host_keys=["10.0.0.9 -o ProxyCommand=id"])
     with pytest.raises(ValidationFailed, match="twice"):
         aim(ADMIN, new_hosts=[*new, *new])
-    database.write_now(lambda tx: teams.add(tx, "team-2", "2", 0))
+    database.write_now(lambda tx: team_store.add(tx, "team-2", "2", 0))
     aim(ADMIN, new_hosts=new, host_keys=[line])  # what opens them is the key of this team alone
 
 
@@ -196,9 +197,9 @@ def test_a_check_for_other_new_hosts_allows_nothing(database: Database, now: dat
     assert KIND.to_response(run).new_hosts == [NewHost(name="a", address="10.0.0.1")]
 
 
-def _run(now: datetime) -> Operation:
-    return Operation(
-        id="run-1", team_id=teams.DEFAULT, agent_id="", kind="playbook", status="running", target="fleet",
+def _run(now: datetime) -> StoredOrder:
+    return StoredOrder(
+        id="run-1", team_id=team_store.DEFAULT, agent_id="", kind="playbook", status="running", target="fleet",
         request={"timeout_seconds": 60}, created_by="user-1", created_at=micros(now), updated_at=0, expires_at=NEVER,
     )  # fmt: skip
 
@@ -206,13 +207,13 @@ def _run(now: datetime) -> Operation:
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_token_lives_as_long_as_its_run(database: Database, now: datetime) -> None:
     run = _run(now)
-    secret = database.write_now(lambda tx: service.issue_token(tx, run, ["read", "enrol"], now))
-    other = database.write_now(lambda tx: service.issue_token(tx, run, ["read"], now))
+    secret = database.write_now(lambda tx: playbook_run.issue_token(tx, run, ["read", "enrol"], now))
+    other = database.write_now(lambda tx: playbook_run.issue_token(tx, run, ["read"], now))
     found = database.read_now(lambda tx: tokens.presented(tx, secret, now))
-    assert (found.created_by, found.team_id, found.scopes) == ("user-1", teams.DEFAULT, ["enrol", "read"])
+    assert (found.created_by, found.team_id, found.scopes) == ("user-1", team_store.DEFAULT, ["enrol", "read"])
     with pytest.raises(TokenExpired):
         database.read_now(lambda tx: tokens.presented(tx, secret, now + timedelta(seconds=361)))
-    database.write_now(lambda tx: service.revoke_tokens(tx, run, now))
+    database.write_now(lambda tx: playbook_run.revoke_tokens(tx, run, now))
     for ended in (secret, other):
         with pytest.raises(TokenInvalid):
             database.read_now(lambda tx, ended=ended: tokens.presented(tx, ended, now))  # type: ignore[misc]

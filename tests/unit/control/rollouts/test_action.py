@@ -6,13 +6,12 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import account
-from nanny_ops.control.accounts import users as user
+from nanny_ops.control.accounts import account, users
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import user_store as users
-from nanny_ops.control.admin import team
+from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.rollouts import action as rollout_action
-from nanny_ops.control.rollouts import approval as rollout_approval
+from nanny_ops.control.rollouts import approval
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.rollout import Rollout
@@ -148,14 +147,16 @@ LOSSES: dict[str, Any] = {
     "disabled": lambda tx, key, now: account.change(tx, account.local(tx), key, UserChange(disabled=True), now),
     "demoted": lambda tx, key, now: account.change(tx, account.local(tx), key, UserChange(role="viewer"), now),
     "deleted": lambda tx, key, now: account.remove(tx, account.local(tx), key, now),
-    "left": lambda tx, key, now: team.remove_member(tx, account.local(tx), TEAM, key, now),
-    "viewer": lambda tx, key, now: team.set_member(tx, account.local(tx), TEAM, key, MemberRequest(role="viewer"), now),
-    "unseen": lambda tx, key, now: (users.change(tx, key, disabled=True), rollout_approval.drop_lapsed(tx, now)),
+    "left": lambda tx, key, now: admin_team.remove_member(tx, account.local(tx), TEAM, key, now),
+    "viewer": lambda tx, key, now: admin_team.set_member(
+        tx, account.local(tx), TEAM, key, MemberRequest(role="viewer"), now
+    ),
+    "unseen": lambda tx, key, now: (user_store.change(tx, key, disabled=True), approval.drop_lapsed(tx, now)),
 }
 
 
 def operator(sim: SimulatedFleet, name: str) -> Person:
-    made = sim.database.write_now(lambda tx: user.add(tx, f"{name}@example.com", "operator", "!", sim.now))
+    made = sim.database.write_now(lambda tx: users.add(tx, f"{name}@example.com", "operator", "!", sim.now))
     return replace(PERSON, id=made.id, email=made.email)
 
 

@@ -1,9 +1,8 @@
 """A rollout is an order like any other."""
 
-from nanny_ops.control.admin.store import retention_store as retention
-from nanny_ops.control.admin.store import team_content_store as team_content
-from nanny_ops.control.orders import order_service as order
-from nanny_ops.control.orders.store import wakeup_store as wakeup
+from nanny_ops.control.admin.store import retention_store, team_content_store
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.protocol.clock import micros
 from tests.fakes.simulated_fleet import SimulatedFleet
@@ -16,7 +15,7 @@ __all__ = ["sim"]
 def test_cancelling_lets_running_orders_finish(sim: SimulatedFleet) -> None:
     key = sim.start(rings=ONE_BY_ONE)
     sim.run(1)
-    sim.database.write_now(lambda tx: order.cancel(tx, PERSON, key, sim.now))
+    sim.database.write_now(lambda tx: order_service.cancel(tx, PERSON, key, sim.now))
     assert (sim.get(key).state, sim.get(key).status) == ("aborting", "running")
     sim.run()
     assert (sim.get(key).status, sim.get(key).counts) == ("cancelled", {"succeeded": 1, "skipped": 5})
@@ -25,9 +24,9 @@ def test_cancelling_lets_running_orders_finish(sim: SimulatedFleet) -> None:
 def test_retention_and_the_removal_of_a_team(sim: SimulatedFleet) -> None:
     ended, waiting = sim.start(), sim.start(approvers=1)
     sim.run()
-    old = sim.database.write_now(lambda tx: retention.old(tx, micros(sim.now), micros(sim.now), 100))
+    old = sim.database.write_now(lambda tx: retention_store.old(tx, micros(sim.now), micros(sim.now), 100))
     assert ended in old
-    sim.database.write_now(lambda tx: retention.drop(tx, old))
+    sim.database.write_now(lambda tx: retention_store.drop(tx, old))
     assert [item.id for item in sim.database.read_now(lambda tx: rollout_view.page(tx, PERSON, 9, 0))[0]] == [waiting]
-    sim.database.write_now(lambda tx: team_content.drop(tx, TEAM))
-    assert sim.database.read_now(wakeup.first) is None
+    sim.database.write_now(lambda tx: team_content_store.drop(tx, TEAM))
+    assert sim.database.read_now(wakeup_store.first) is None

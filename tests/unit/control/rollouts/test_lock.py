@@ -6,7 +6,7 @@ import pytest
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import action as rollout_action
-from nanny_ops.control.rollouts import lock as rollout_lock
+from nanny_ops.control.rollouts import lock
 from nanny_ops.protocol.patch import ResultMetadata
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
@@ -75,7 +75,7 @@ def test_a_lock_that_only_the_agent_sees_is_tried_again(
     sim.run()
     assert sim.get(key).outcome == "ok"
     assert sim.begun()[:7] == ["test", "web1", "web2", "db", "mail", "wiki", "test"]
-    assert sim.begun().count("test") <= HOUR / rollout_lock.RETRY.total_seconds()
+    assert sim.begun().count("test") <= HOUR / lock.RETRY.total_seconds()
 
 
 def test_a_host_is_not_rebooted_during_a_backup(sim: SimulatedFleet) -> None:

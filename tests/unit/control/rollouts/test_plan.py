@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.rollouts import kind as rollout
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.rollout import RolloutPlan
@@ -18,7 +18,7 @@ __all__ = ["sim"]
 
 
 def plan(sim: SimulatedFleet, **fields: Any) -> RolloutPlan:
-    return sim.database.read_now(lambda tx: rollout.preview(tx, PERSON, request(**fields), sim.now))
+    return sim.database.read_now(lambda tx: rollout_kind.preview(tx, PERSON, request(**fields), sim.now))
 
 
 def test_rings_and_the_estimated_end(sim: SimulatedFleet) -> None:
@@ -84,7 +84,7 @@ def test_mistakes_are_refused_with_advice(sim: SimulatedFleet) -> None:
 def test_a_plan_has_no_query_for_each_target_or_service(sim: SimulatedFleet) -> None:
     sim.add_cluster("big", ["big1"], {f"app{number}": f"service-{number}" for number in range(80)})
     wanted = request(policy={"mode": "apply", "protect": "prefer-snapshot"})
-    assert cost_of(sim.database, lambda tx: rollout.preview(tx, PERSON, wanted, sim.now)).queries < 80
+    assert cost_of(sim.database, lambda tx: rollout_kind.preview(tx, PERSON, wanted, sim.now)).queries < 80
 
 
 def test_members_of_many_services_are_found_in_other_clusters(sim: SimulatedFleet) -> None:

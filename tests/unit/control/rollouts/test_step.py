@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.orders.store import wakeup_store as wakeup
+from nanny_ops.control.orders.store import wakeup_store
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.rollouts.site import CANARY, GUESTS, sim
 
@@ -20,7 +20,7 @@ def test_a_ring_starts_after_the_bake_time_of_the_one_before(sim: SimulatedFleet
     sim.run()
     assert (sim.get(key).outcome, sorted(sim.begun())) == ("ok", sorted(GUESTS))
     assert " ".join(sim.events()) == "created started ring_started baking ring_passed ring_started ring_passed ended"
-    assert sim.database.read_now(wakeup.first) is None
+    assert sim.database.read_now(wakeup_store.first) is None
 
 
 def test_a_failed_ring_halts_the_rest(sim: SimulatedFleet) -> None:

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from nanny_ops.control.patching import estimate
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_fleet import SimulatedFleet
@@ -15,7 +15,7 @@ __all__ = ["sim"]
 
 def night(sim: SimulatedFleet, seconds: int) -> str:
     wanted = WindowRequest(name="night", cron="0 2 * * *", duration_seconds=seconds)
-    return sim.database.write_now(lambda tx: window.create(tx, PERSON, wanted, sim.now)).name
+    return sim.database.write_now(lambda tx: window_service.create(tx, PERSON, wanted, sim.now)).name
 
 
 def test_a_rollout_continues_in_the_next_window(sim: SimulatedFleet) -> None:

@@ -12,10 +12,9 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.schedules import run as schedule_run
-from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view
-from nanny_ops.control.windows import occurrence
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest, ScheduleRun
@@ -46,7 +45,7 @@ def checked(**fields: Any) -> Occurrences:
 
 def starts(count: int = 3, **fields: Any) -> list[str]:
     """Return the next starts of a window in local time."""
-    return [item.local_start[:16] for item in window.preview(checked(**fields), NOW, count).occurrences]
+    return [item.local_start[:16] for item in window_service.preview(checked(**fields), NOW, count).occurrences]
 
 
 class ScheduledFleet(SimulatedFleet):
@@ -63,10 +62,10 @@ class ScheduledFleet(SimulatedFleet):
         return self.database.write_now(lambda tx: function(tx, PERSON, *arguments, self.now))
 
     def add(self, **fields: Any) -> str:
-        return self.call(schedule.create, schedule_request(**fields)).id
+        return self.call(schedule_service.create, schedule_request(**fields)).id
 
     def change_window(self, **fields: Any) -> None:
-        self.call(window.change, "night", window_request(**fields))
+        self.call(window_service.change, "night", window_request(**fields))
 
     def show(self, name: str = "web") -> Schedule:
         return self.database.read_now(lambda tx: schedule_view.page(tx, PERSON, 1, 0, name, self.now))[0][0]
@@ -74,7 +73,7 @@ class ScheduledFleet(SimulatedFleet):
     def runs(self, name: str = "web") -> list[ScheduleRun]:
         """Return the runs of a schedule, oldest first."""
         found = self.database.read_now(
-            lambda tx: schedule_view.page_of_runs(tx, schedule.visible(tx, PERSON, name), 500, 0)
+            lambda tx: schedule_view.page_of_runs(tx, schedule_service.visible(tx, PERSON, name), 500, 0)
         )
         return found[0][::-1]
 
@@ -93,5 +92,5 @@ def night(database: Database, now: datetime) -> ScheduledFleet:
     """Return a fleet with the window ``night``, which opens in an hour."""
     fleet = ScheduledFleet(database, now)
     fleet.add_cluster("lab", ["pve1"], {"web1": "web", "web2": "web", "db1": "db;service-db"})
-    fleet.call(window.create, window_request())
+    fleet.call(window_service.create, window_request())
     return fleet

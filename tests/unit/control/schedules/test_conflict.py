@@ -4,8 +4,8 @@ from datetime import datetime
 
 import pytest
 
-from nanny_ops.control.schedules import schedule_service as schedule
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.schedules.site import ScheduledFleet, night, schedule_request, window_request
@@ -24,7 +24,7 @@ __all__ = ["night"]
 def test_an_overlap_names_the_other_schedule(night: ScheduledFleet, rule: dict[str, str], when: str) -> None:
     night.add()
     night.report("web2", status="stopped")
-    night.call(window.create, window_request(name="other", **rule))
+    night.call(window_service.create, window_request(name="other", **rule))
     with pytest.raises(Conflict, match=f"'web' also patches web2.*{when}"):
         night.add(name="second", window="other", select={"vmids": [101]})
     night.add(name="second", window="other", select={}, all=True, exclude={"tags": ["web"]})
@@ -32,7 +32,7 @@ def test_an_overlap_names_the_other_schedule(night: ScheduledFleet, rule: dict[s
 
 def test_a_window_cannot_grow_into_another(night: ScheduledFleet) -> None:
     night.add()
-    night.call(window.create, window_request(name="morning", cron="0 5 * * *"))
+    night.call(window_service.create, window_request(name="morning", cron="0 5 * * *"))
     night.add(name="second", window="morning")
     before = night.show()
     with pytest.raises(Conflict, match="'second'"):
@@ -42,10 +42,10 @@ def test_a_window_cannot_grow_into_another(night: ScheduledFleet) -> None:
 
 def test_a_schedule_that_was_saved_after_the_check_is_seen(night: ScheduledFleet, now: datetime) -> None:
     request = schedule_request(name="second")
-    _, revision = night.call(schedule.draft, "", request)
+    _, revision = night.call(schedule_service.draft, "", request)
     night.add()
     with pytest.raises(Conflict, match="'web'"):
-        night.database.write_now(lambda tx: schedule.create(tx, PERSON, request, now, revision))
+        night.database.write_now(lambda tx: schedule_service.create(tx, PERSON, request, now, revision))
 
 
 def test_a_selection_that_fits_nothing(night: ScheduledFleet) -> None:

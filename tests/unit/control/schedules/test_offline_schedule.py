@@ -9,8 +9,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.schedules import offline_schedule
-from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.schedules import offline_schedule, schedule_service
 from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.offline_schedule import OfflineStart
@@ -47,7 +46,7 @@ def test_a_pause_withdraws_them_and_what_runs_is_left_to_finish(night: Scheduled
     night.machines["web1"].seconds = 3 * HOUR
     night.run()
     version = night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
-    night.call(schedule.pause, "web", "")
+    night.call(schedule_service.pause, "web", "")
     assert version != night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
     night.run(3 * HOUR)
     assert (issue(night, tmp_path), night.told()[-2:]) == ([], ["overrun", "closed"])

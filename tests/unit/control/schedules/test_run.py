@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.control.admin import retention
-from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.settings import Settings
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night
 
@@ -71,7 +71,7 @@ def test_targets_without_a_further_window_are_told_once(night: ScheduledFleet, p
     night.add(rings=[{"concurrency": 1}])
     night.run(HOUR + 10)
     if paused:
-        night.call(schedule.pause, "web", "")
+        night.call(schedule_service.pause, "web", "")
     night.run()
     assert (night.begun(), night.events().count("blocked")) == (["web1"], told)
 
@@ -97,7 +97,7 @@ def test_a_new_blackout_closes_the_window_and_the_next_one_continues(night: Sche
 @pytest.mark.parametrize("cron", ["0 6 * * *", "30 1 * * *"])
 def test_a_skip_follows_a_moved_window(night: ScheduledFleet, cron: str) -> None:
     night.add()
-    night.call(schedule.skip, "web")
+    night.call(schedule_service.skip, "web")
     night.change_window(cron=cron)
     night.run(30 * HOUR)
     assert night.states() == ["skipped", "closed"]

@@ -2,9 +2,9 @@
 
 import pytest
 
-from nanny_ops.control.admin.store import team_content_store as team_content
-from nanny_ops.control.schedules import schedule_service as schedule
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.admin.store import team_content_store
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.schedule import ScheduleRunRequest
 from tests.unit.control.batch_site import TEAM
@@ -15,7 +15,7 @@ __all__ = ["night"]
 
 def test_a_pause_ends_by_itself(night: ScheduledFleet) -> None:
     night.add()
-    night.call(schedule.pause, "web", "2026-02-02T03:00")
+    night.call(schedule_service.pause, "web", "2026-02-02T03:00")
     assert (night.show().state, night.show().next.start[:13]) == ("paused", "2026-02-02T03")
     night.run(3 * DAY)
     assert (night.states(), night.show().state) == (["skipped", "skipped", "closed"], "active")
@@ -24,18 +24,18 @@ def test_a_pause_ends_by_itself(night: ScheduledFleet) -> None:
 def test_a_pause_stops_between_targets(night: ScheduledFleet) -> None:
     night.add(rings=[{"concurrency": 1}])
     night.run(HOUR + 10)
-    night.call(schedule.pause, "web", "")
+    night.call(schedule_service.pause, "web", "")
     night.run(900)
     assert (night.begun(), night.show().next) == (["web1"], None)
-    night.call(schedule.resume, "web")
+    night.call(schedule_service.resume, "web")
     night.run(60)
     assert night.begun() == ["web1", "web2"]
 
 
 def test_skipping_twice_skips_one(night: ScheduledFleet) -> None:
     night.add()
-    night.call(schedule.skip, "web")
-    night.call(schedule.skip, "web")
+    night.call(schedule_service.skip, "web")
+    night.call(schedule_service.skip, "web")
     night.run(2 * DAY)
     assert (night.states(), night.show().skip_at) == (["skipped", "closed"], None)
 
@@ -44,10 +44,10 @@ def test_run_now_respects_blackouts_and_running_work(night: ScheduledFleet) -> N
     night.change_window(blackouts={"dates": [{"start": "2026-01-31", "reason": "Audit"}]})
     night.add()
     with pytest.raises(Conflict, match="Audit"):
-        night.call(schedule.run_now, "web", ScheduleRunRequest())
-    night.call(schedule.run_now, "web", ScheduleRunRequest(force=True))
+        night.call(schedule_service.run_now, "web", ScheduleRunRequest())
+    night.call(schedule_service.run_now, "web", ScheduleRunRequest(force=True))
     with pytest.raises(Conflict, match="is running"):
-        night.call(schedule.run_now, "web", ScheduleRunRequest(force=True))
+        night.call(schedule_service.run_now, "web", ScheduleRunRequest(force=True))
     night.run(600)
     assert [(run.trigger, run.result) for run in night.runs()] == [("manual", "ok")]
 
@@ -55,7 +55,7 @@ def test_run_now_respects_blackouts_and_running_work(night: ScheduledFleet) -> N
 def test_an_edit_counts_from_the_next_rollout(night: ScheduledFleet) -> None:
     night.add(rings=[{"concurrency": 1}])
     night.run(HOUR + 10)
-    night.call(schedule.change, "web", schedule_request(select={"tags": ["db"]}))
+    night.call(schedule_service.change, "web", schedule_request(select={"tags": ["db"]}))
     night.run(DAY + HOUR)
     assert night.begun() == ["web1", "web2", "db1"]
 
@@ -64,7 +64,7 @@ def test_deleting_aborts_the_rollout(night: ScheduledFleet) -> None:
     night.add(rings=[{"concurrency": 1}])
     night.run(HOUR + 10)
     [run] = night.runs()
-    night.call(schedule.remove, "web")
+    night.call(schedule_service.remove, "web")
     night.run(2 * DAY)
     assert (night.begun(), night.get(run.rollout_id).state) == (["web1"], "aborted")
 
@@ -72,6 +72,6 @@ def test_deleting_aborts_the_rollout(night: ScheduledFleet) -> None:
 def test_a_team_is_deleted_with_its_schedules(night: ScheduledFleet) -> None:
     key = night.add()
     night.run()
-    assert night.database.read_now(lambda tx: team_content.count(tx, TEAM, 0))["schedules"] == 1
-    night.database.write_now(lambda tx: team_content.drop(tx, TEAM))
-    assert night.database.read_now(lambda tx: store.get(tx, key)) is None
+    assert night.database.read_now(lambda tx: team_content_store.count(tx, TEAM, 0))["schedules"] == 1
+    night.database.write_now(lambda tx: team_content_store.drop(tx, TEAM))
+    assert night.database.read_now(lambda tx: schedule_store.get(tx, key)) is None

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import span as schedule_span
 from tests.unit.control.schedules.site import ScheduledFleet, night
 
@@ -21,5 +21,5 @@ def test_it_is_open_from_the_tick_until_a_blackout_is_saved(night: ScheduledFlee
     assert starts() == ["31 03:00:00", "01 03:00:00"]
     night.change_window(blackouts={"dates": [{"start": "2026-01-31"}]})
     assert starts() == [None, "01 03:00:00"]
-    night.call(schedule.remove, "web")
+    night.call(schedule_service.remove, "web")
     assert starts() == [None, None]

@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.schedules import tick as schedule_tick
-from nanny_ops.control.schedules.store import schedule_store as store
+from nanny_ops.control.schedules.store import schedule_store
 from tests.unit.control.schedules.site import ScheduledFleet, night
 
 __all__ = ["night"]
@@ -33,7 +33,7 @@ async def test_two_control_planes_open_each_window_once(night: ScheduledFleet, n
 async def test_a_damaged_schedule_does_not_hold_up_the_others(night: ScheduledFleet, now: datetime) -> None:
     key = night.add(name="db", select={"tags": ["db"]})
     night.add()
-    night.database.write_now(lambda tx: store.change(tx, store.get(tx, key), request={}))
+    night.database.write_now(lambda tx: schedule_store.change(tx, schedule_store.get(tx, key), request={}))
     with capture_logs() as logged:
         await schedule_tick.advance_schedules(night.database, lambda: now + timedelta(hours=1))
     assert (night.states(), [line["schedule"] for line in logged]) == (["open"], [key])

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.schedules import schedule_service as schedule
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.schedule import ScheduleRunRequest
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night, schedule_request
@@ -19,7 +19,7 @@ def test_a_halted_rollout_blocks_later_windows(night: ScheduledFleet) -> None:
     night.run(DAY + 2 * HOUR)
     assert (night.states(), night.begun(), night.told()[-1]) == (["closed", "blocked"], ["web1"], "blocked")
     with pytest.raises(Conflict, match="halted; resume or abort"):
-        night.call(schedule.run_now, "web", ScheduleRunRequest())
+        night.call(schedule_service.run_now, "web", ScheduleRunRequest())
     night.act(night.runs()[-1].rollout_id, "resume")
     night.run(600)
     assert night.begun() == ["web1", "web2"]
@@ -44,7 +44,7 @@ def test_approval_is_requested_a_day_ahead_and_again_after_an_edit(night: Schedu
     night.run(DAY)
     assert night.events() == []
     night.run()
-    night.call(schedule.change, "web", schedule_request(approvers=2))
+    night.call(schedule_service.change, "web", schedule_request(approvers=2))
     night.run(DAY)
     assert (night.events().count("approval_requested"), night.begun()) == (2, [])
     waiting = night.get(night.runs()[0].rollout_id)
@@ -56,10 +56,10 @@ def test_a_node_maintenance_gets_the_end_of_the_window(night: ScheduledFleet) ->
     night.add(select={"clusters": ["lab"]}, maintenance={"parallel": 3})
     night.run(HOUR + 1)
     [run] = night.runs()
-    order = night.database.read_now(lambda tx: operations.find(tx, run.maintenance_id))
+    order = night.database.read_now(lambda tx: order_store.find(tx, run.maintenance_id))
     assert (order.request["parallel"], order.request["until"]) == (3, run.end)
-    night.call(schedule.pause, "web", "")
-    order = night.database.read_now(lambda tx: operations.find(tx, run.maintenance_id))
+    night.call(schedule_service.pause, "web", "")
+    order = night.database.read_now(lambda tx: order_store.find(tx, run.maintenance_id))
     assert order.request["until"] == "2026-01-31T03:00:01.000Z"
 
 

@@ -9,16 +9,14 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import script_signatures
 from nanny_ops.control.db.tables.core import scripts as script_table
 from nanny_ops.control.db.tables.core import teams as team_table
-from nanny_ops.control.scripts import scripts
-from nanny_ops.control.scripts import signature as service
+from nanny_ops.control.scripts import scripts, signature
 from nanny_ops.control.scripts.signing import Signer, load_signer
-from nanny_ops.control.scripts.store import script_store
-from nanny_ops.control.scripts.store import signature_store as store
+from nanny_ops.control.scripts.store import script_store, signature_store
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.patch import ScriptUpload
@@ -31,14 +29,14 @@ from nanny_ops.protocol.signature import (
     script_message,
 )
 
-HOME = (teams.DEFAULT,)
+HOME = (team_store.DEFAULT,)
 VIEWER, OPERATOR, ADMIN = (
-    Person(f"user-{role}", f"{role}@example.com", role, False, {teams.DEFAULT: role})
+    Person(f"user-{role}", f"{role}@example.com", role, False, {team_store.DEFAULT: role})
     for role in ("viewer", "operator", "admin")
 )
 STRANGER = Person("user-s", "s@example.com", "s", False, {"team-other": "admin"})
-ADMIN_OF_NONE = Person("user-n", "n@example.com", "n", False, {teams.DEFAULT: "operator", "team-other": "viewer"})
-ROOT = Person("user-root", "root@example.com", "root", True, {teams.DEFAULT: "admin"})
+ADMIN_OF_NONE = Person("user-n", "n@example.com", "n", False, {team_store.DEFAULT: "operator", "team-other": "viewer"})
+ROOT = Person("user-root", "root@example.com", "root", True, {team_store.DEFAULT: "admin"})
 
 
 @pytest.fixture
@@ -59,20 +57,20 @@ def script(database: Database, signer: Signer, now: datetime) -> Script:
         lambda tx: tx.connection.execute(team_table.insert().values(id="team-other", name="o", created_at=0))
     )
     database.write_now(lambda tx: scripts.ship(tx, now))
-    database.write_now(lambda tx: service.adopt(tx, signer, now))
+    database.write_now(lambda tx: signature.adopt(tx, signer, now))
     return add_script(database, signer, now, "own")
 
 
 def add_script(database: Database, signer: Signer, now: datetime, name: str) -> Script:
     upload = ScriptUpload(name=name, content="#!/bin/sh\necho '[]'\n")
     added = database.write_now(lambda tx: scripts.add(tx, OPERATOR, upload, now))[0]
-    database.write_now(lambda tx: service.sign(tx, signer, added, now))
+    database.write_now(lambda tx: signature.sign(tx, signer, added, now))
     return added
 
 
 def enter(database: Database, key: Signer, now: datetime, person: Person = ADMIN) -> Any:
     upload = SigningKeyUpload(public_key=key.public_key, name="the safe")
-    return database.write_now(lambda tx: service.add_key(tx, person, upload, now))
+    return database.write_now(lambda tx: signature.add_key(tx, person, upload, now))
 
 
 def offer(
@@ -80,11 +78,11 @@ def offer(
 ) -> Any:
     text = key.sign(script_message(values.get("script_id", script.id), values.get("sha256", script.sha256)))
     given = ScriptSignature(key_id=values.get("key_id", key.key_id), signature=values.get("signature", text))
-    return database.write_now(lambda tx: service.accept(tx, person, script.id, given, now))
+    return database.write_now(lambda tx: signature.accept(tx, person, script.id, given, now))
 
 
-def signed_by(database: Database, script_id: str, own: Signer, team: str = teams.DEFAULT) -> list[str]:
-    found = database.read_now(lambda tx: service.of_script(tx, script_id, [team], own.key_id))
+def signed_by(database: Database, script_id: str, own: Signer, team: str = team_store.DEFAULT) -> list[str]:
+    found = database.read_now(lambda tx: signature.of_script(tx, script_id, [team], own.key_id))
     assert (found.key_id, found.signature) == (found.signatures[0].key_id, found.signatures[0].signature)
     return [one.key_id for one in found.signatures]
 
@@ -95,7 +93,7 @@ def test_what_ships_and_what_is_added_is_signed(
     assert signed_by(database, script.id, signer) == [signer.key_id]
     for shipped in database.read_now(script_store.shipped):
         assert signed_by(database, shipped.id, signer) == [signer.key_id]
-    assert database.read_now(lambda tx: store.unsigned(tx, store.row_id(None, signer.key_id))) == []
+    assert database.read_now(lambda tx: signature_store.unsigned(tx, signature_store.row_id(None, signer.key_id))) == []
 
 
 def test_a_restart_signs_nothing_that_was_slipped_into_the_database(
@@ -104,8 +102,8 @@ def test_a_restart_signs_nothing_that_was_slipped_into_the_database(
     values = {**vars(script), "id": "slipped-in", "team_id": None, "shipped": True}
     database.write_now(lambda tx: tx.connection.execute(script_table.insert().values(**values)))
     database.write_now(lambda tx: tx.connection.execute(script_signatures.delete()))
-    database.write_now(lambda tx: service.adopt(tx, signer, now))
-    missing = database.read_now(lambda tx: store.unsigned(tx, store.row_id(None, signer.key_id)))
+    database.write_now(lambda tx: signature.adopt(tx, signer, now))
+    missing = database.read_now(lambda tx: signature_store.unsigned(tx, signature_store.row_id(None, signer.key_id)))
     assert sorted(name for name, _ in missing) == sorted(["slipped-in", script.id])
     with pytest.raises(NotFound, match="no signature by a valid key"):
         signed_by(database, "slipped-in", signer)
@@ -114,7 +112,7 @@ def test_a_restart_signs_nothing_that_was_slipped_into_the_database(
 def test_a_first_key_signs_what_was_there_before(
     database: Database, signer: Signer, script: Script, offline: Signer, now: datetime
 ) -> None:
-    database.write_now(lambda tx: service.adopt(tx, offline, now))
+    database.write_now(lambda tx: signature.adopt(tx, offline, now))
     assert signed_by(database, script.id, signer) == [signer.key_id, offline.key_id]
     assert signed_by(database, script.id, offline) == [offline.key_id, signer.key_id]
 
@@ -150,9 +148,9 @@ def test_a_team_never_sees_anothers_keys_or_signatures(
     offer(database, apt, offline, now)
     assert signed_by(database, apt.id, signer) == [signer.key_id, offline.key_id]
     assert signed_by(database, apt.id, signer, "team-other") == [signer.key_id]
-    told = database.read_now(lambda tx: service.offered(tx, "team-other"))
+    told = database.read_now(lambda tx: signature.offered(tx, "team-other"))
     assert [key.key_id for key in told] == [signer.key_id]
-    assert [key.key_id for key in database.read_now(lambda tx: service.listed(tx, STRANGER))] == [signer.key_id]
+    assert [key.key_id for key in database.read_now(lambda tx: signature.listed(tx, STRANGER))] == [signer.key_id]
     assert enter(database, offline, now, STRANGER)[1] is True, "the same key is another team's own business"
 
 
@@ -163,13 +161,13 @@ def test_agents_are_told_where_a_key_lies_and_who_vouches_for_it(
     text = signer.sign(key_message(decode(offline.public_key, 32, "key"), "offline"))
     word = Endorsement(key_id=signer.key_id, signature=text)
     for _ in range(2):
-        database.write_now(lambda tx: service.endorse(tx, OPERATOR, offline.key_id, word, now))
-    own, added = database.read_now(lambda tx: service.offered(tx, teams.DEFAULT))
+        database.write_now(lambda tx: signature.endorse(tx, OPERATOR, offline.key_id, word, now))
+    own, added = database.read_now(lambda tx: signature.offered(tx, team_store.DEFAULT))
     assert (own.origin, own.endorsements, own.retired) == ("control-plane", [], False)
     assert (added.origin, added.endorsements, added.public_key) == ("offline", [word], offline.public_key)
     forged = Endorsement(key_id=signer.key_id, signature=signer.sign(b"something else"))
     with pytest.raises(ValidationFailed):
-        database.write_now(lambda tx: service.endorse(tx, OPERATOR, offline.key_id, forged, now))
+        database.write_now(lambda tx: signature.endorse(tx, OPERATOR, offline.key_id, forged, now))
 
 
 def test_a_key_of_two_teams_acts_in_both_and_only_where_its_holder_may(
@@ -177,24 +175,24 @@ def test_a_key_of_two_teams_acts_in_both_and_only_where_its_holder_may(
 ) -> None:
     enter(database, offline, now)
     enter(database, offline, now, STRANGER)
-    both = Person("user-b", "b@example.com", "b", False, {teams.DEFAULT: "viewer", "team-other": "operator"})
+    both = Person("user-b", "b@example.com", "b", False, {team_store.DEFAULT: "viewer", "team-other": "operator"})
     apt = database.read_now(script_store.shipped)[0]
     assert offer(database, apt, offline, now, both) is True
     assert signed_by(database, apt.id, signer, "team-other") == [signer.key_id, offline.key_id]
     assert signed_by(database, apt.id, signer) == [signer.key_id], "a viewer signs nothing"
-    root = Person("user-r", "r@example.com", "r", True, {teams.DEFAULT: "admin", "team-other": "admin"})
+    root = Person("user-r", "r@example.com", "r", True, {team_store.DEFAULT: "admin", "team-other": "admin"})
     assert offer(database, apt, offline, now, root) is True
     assert signed_by(database, apt.id, signer) == [signer.key_id, offline.key_id]
     word = Endorsement(
         key_id=signer.key_id, signature=signer.sign(key_message(decode(offline.public_key, 32, "key"), "offline"))
     )
-    database.write_now(lambda tx: service.endorse(tx, root, offline.key_id, word, now))
-    for team in (teams.DEFAULT, "team-other"):
-        assert database.read_now(lambda tx, team=team: service.offered(tx, team))[1].endorsements == [word]
+    database.write_now(lambda tx: signature.endorse(tx, root, offline.key_id, word, now))
+    for team in (team_store.DEFAULT, "team-other"):
+        assert database.read_now(lambda tx, team=team: signature.offered(tx, team))[1].endorsements == [word]
     with pytest.raises(Forbidden):
-        database.write_now(lambda tx: service.retire(tx, ADMIN_OF_NONE, offline.key_id, signer.key_id, now))
-    database.write_now(lambda tx: service.retire(tx, root, offline.key_id, signer.key_id, now))
-    for team in (teams.DEFAULT, "team-other"):
+        database.write_now(lambda tx: signature.retire(tx, ADMIN_OF_NONE, offline.key_id, signer.key_id, now))
+    database.write_now(lambda tx: signature.retire(tx, root, offline.key_id, signer.key_id, now))
+    for team in (team_store.DEFAULT, "team-other"):
         assert signed_by(database, apt.id, signer, team) == [signer.key_id]
 
 
@@ -213,7 +211,7 @@ def test_automation_signs_only_with_a_token_that_may(
         enter(database, offline, now, replace(ADMIN, scopes={"patch"}))
     retire = replace(ADMIN, scopes={"patch"})
     with pytest.raises(Forbidden):
-        database.write_now(lambda tx: service.retire(tx, retire, offline.key_id, "", now))
+        database.write_now(lambda tx: signature.retire(tx, retire, offline.key_id, "", now))
 
 
 def test_a_retired_key_is_good_for_nothing(
@@ -222,12 +220,15 @@ def test_a_retired_key_is_good_for_nothing(
     enter(database, offline, now)
     offer(database, script, offline, now)
     with pytest.raises(Forbidden):
-        database.write_now(lambda tx: service.retire(tx, OPERATOR, offline.key_id, signer.key_id, now))
+        database.write_now(lambda tx: signature.retire(tx, OPERATOR, offline.key_id, signer.key_id, now))
     for _ in range(2):
-        key = database.write_now(lambda tx: service.retire(tx, ADMIN, offline.key_id, signer.key_id, now))
+        key = database.write_now(lambda tx: signature.retire(tx, ADMIN, offline.key_id, signer.key_id, now))
         assert key.retired_at is not None
     assert signed_by(database, script.id, signer) == [signer.key_id]
-    assert [one.retired for one in database.read_now(lambda tx: service.offered(tx, teams.DEFAULT))] == [False, True]
+    assert [one.retired for one in database.read_now(lambda tx: signature.offered(tx, team_store.DEFAULT))] == [
+        False,
+        True,
+    ]
     with pytest.raises(Conflict):
         offer(database, script, offline, now)
 
@@ -236,10 +237,10 @@ def test_the_key_in_use_is_not_retired_and_an_old_one_only_by_the_installations_
     database: Database, signer: Signer, script: Script, offline: Signer, now: datetime
 ) -> None:
     with pytest.raises(Conflict):
-        database.write_now(lambda tx: service.retire(tx, ROOT, signer.key_id, signer.key_id, now))
+        database.write_now(lambda tx: signature.retire(tx, ROOT, signer.key_id, signer.key_id, now))
     with pytest.raises(Forbidden):
-        database.write_now(lambda tx: service.retire(tx, ADMIN, signer.key_id, offline.key_id, now))
-    assert database.write_now(lambda tx: service.retire(tx, ROOT, signer.key_id, offline.key_id, now)).retired_at
+        database.write_now(lambda tx: signature.retire(tx, ADMIN, signer.key_id, offline.key_id, now))
+    assert database.write_now(lambda tx: signature.retire(tx, ROOT, signer.key_id, offline.key_id, now)).retired_at
 
 
 def test_only_admins_enter_keys_and_not_without_end(

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from limits import RateLimitItemPerMinute
 
-from nanny_ops.control.support import limit as module
+from nanny_ops.control.support import limit
 from nanny_ops.control.support.limit import BACKFILL, Limits, Quota
 
 TWICE = RateLimitItemPerMinute(2)
@@ -107,7 +107,7 @@ def test_beyond_a_burst_two_a_minute_pass(asked: list[tuple[float, float]]) -> N
             taken.append(now)
     for place, first in enumerate(taken):
         for more, last in enumerate(taken[place:], 1):
-            assert more <= module.BURST + (last - first) / module.STEP + 0.01
+            assert more <= limit.BURST + (last - first) / limit.STEP + 0.01
 
 
 @pytest.mark.rows("G0-RL-01")
@@ -151,7 +151,7 @@ def test_an_object_has_one_report_in_five_minutes(limits: Limits) -> None:
 
 
 def test_memory_is_bounded(limits: Limits, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "OBJECTS", 50)
+    monkeypatch.setattr(limit, "OBJECTS", 50)
     small = Limits(enabled=True)
     for number in range(200):
         small.reported("a", "lxc", str(number), AT)

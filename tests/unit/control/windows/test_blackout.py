@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.blackout import BlackoutCalendar
 from nanny_ops.control.windows.store import Calendar
 from nanny_ops.errors import ValidationFailed
@@ -20,12 +20,12 @@ FREEZE = "Blackout from 2026-02-01 to 2026-02-02: Stocktaking."
 def test_days_are_local_and_include_the_last(now: datetime, seconds: int, eve: str) -> None:
     dates = [{"start": "2026-02-01", "end": "2026-02-02", "reason": "Stocktaking"}]
     found = checked(cron="0 22 * * *", duration_seconds=seconds, time_zone="Asia/Tokyo", blackouts={"dates": dates})
-    assert [item.reason for item in window.preview(found, now, 4).occurrences] == [eve, FREEZE, FREEZE, ""]
+    assert [item.reason for item in window_service.preview(found, now, 4).occurrences] == [eve, FREEZE, FREEZE, ""]
 
 
 @pytest.mark.parametrize(("code", "reason"), [("de-by", "Public holiday in DE-BY: Epiphany."), ("DE", "")])
 def test_holidays_of_a_subdivision(code: str, reason: str) -> None:
-    found = window.preview(checked(blackouts={"holidays": [code]}), parse_stamp("2027-01-06"), 1)
+    found = window_service.preview(checked(blackouts={"holidays": [code]}), parse_stamp("2027-01-06"), 1)
     assert found.occurrences[0].reason == reason
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.windows import calendar as window_calendar
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.errors import ValidationFailed
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.schedules.site import HOUR, ScheduledFleet, night, window_request
@@ -36,13 +36,13 @@ async def test_a_url_is_followed_and_a_stale_copy_closes_the_window(
     async def after(**time: int) -> Any:
         night.now += timedelta(**time)
         await schedule_tick.refresh_calendars(night.database, lambda: night.now)
-        return night.call(window.page, 1, 0, "")[0][0]
+        return night.call(window_service.page, 1, 0, "")[0][0]
 
     file = tmp_path / "secret.ics"
     file.write_bytes(calendar().encode())
     request = window_request(blackouts={"calendars": [{"url": url}]})
     request, calendars = await window_calendar.read_all(request, [], night.now)
-    night.database.write_now(lambda tx: window.change(tx, PERSON, "night", request, night.now, calendars))
+    night.database.write_now(lambda tx: window_service.change(tx, PERSON, "night", request, night.now, calendars))
     file.write_bytes(calendar("DTSTART;VALUE=DATE:20260201").encode("utf-16"))
     assert (await after(hours=4)).next.start[:10] == "2026-02-02"
     file.unlink()

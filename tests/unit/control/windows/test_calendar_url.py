@@ -12,8 +12,8 @@ from sqlalchemy import select, update
 from nanny_ops.control.db.tables.schedule import window_calendars, windows
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.windows import calendar as window_calendar
-from nanny_ops.control.windows import calendar_url, store
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import calendar_url, window_service
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.protocol.clock import micros
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.schedules.site import ScheduledFleet, night, window_request
@@ -41,14 +41,14 @@ def url() -> Iterator[str]:
 
 async def save(night: ScheduledFleet, source: dict[str, str]) -> None:
     request, found = await window_calendar.read_all(window_request(blackouts={"calendars": [source]}), [], night.now)
-    night.database.write_now(lambda tx: window.change(tx, PERSON, "night", request, night.now, found))
+    night.database.write_now(lambda tx: window_service.change(tx, PERSON, "night", request, night.now, found))
 
 
 async def refreshed(night: ScheduledFleet, **columns: Any) -> Any:
     """Return the window after its calendar was changed in the database and read again."""
     night.database.write_now(lambda tx: tx.connection.execute(update(window_calendars).values(refresh_at=0, **columns)))
     await schedule_tick.refresh_calendars(night.database, lambda: night.now)
-    return night.call(window.page, 1, 0, "")[0][0]
+    return night.call(window_service.page, 1, 0, "")[0][0]
 
 
 def has_secret(night: ScheduledFleet) -> bool:
@@ -61,7 +61,7 @@ async def test_a_url_is_encrypted_and_still_fetched(night: ScheduledFleet, url: 
     await save(night, {"url": url})
     assert not has_secret(night)
     assert (await refreshed(night)).warnings == []
-    assert night.database.read_now(lambda tx: calendar_url.unseal(tx, store.stale_calendar(tx, 2**62))) == url
+    assert night.database.read_now(lambda tx: calendar_url.unseal(tx, window_store.stale_calendar(tx, 2**62))) == url
 
 
 async def test_a_url_of_an_earlier_release_is_encrypted(night: ScheduledFleet, url: str) -> None:

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.schedules import schedule_service as schedule
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.schedules.site import ScheduledFleet, night, window_request
@@ -18,7 +18,7 @@ __all__ = ["night"]
 @pytest.mark.parametrize("name", ["a/b", "..", "night ", "a\0", "a\nb"])
 def test_invalid_names(night: ScheduledFleet, name: str) -> None:
     with pytest.raises(ValidationFailed, match="name: "):
-        night.call(window.create, window_request(name=name))
+        night.call(window_service.create, window_request(name=name))
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_invalid_names(night: ScheduledFleet, name: str) -> None:
 )
 def test_rights(night: ScheduledFleet, rights: dict[str, Any], error: type[Exception]) -> None:
     with pytest.raises(error):
-        night.database.write_now(lambda tx: window.remove(tx, replace(PERSON, **rights), "night", night.now))
+        night.database.write_now(lambda tx: window_service.remove(tx, replace(PERSON, **rights), "night", night.now))
 
 
 def test_a_schedule_cannot_have_the_name_of_a_route(night: ScheduledFleet) -> None:
@@ -43,15 +43,15 @@ def test_life_of_a_window(night: ScheduledFleet, now: datetime) -> None:
     night.add()
     key = night.show().window_id
     with pytest.raises(Conflict, match="already"):
-        night.call(window.create, window_request())
+        night.call(window_service.create, window_request())
     with pytest.raises(Conflict, match="'web' uses"):
-        night.call(window.remove, "night")
+        night.call(window_service.remove, "night")
     night.change_window()
     night.change_window(name="Nächte im Büro", cron="0 2 * * *")
     assert night.show().window == "Nächte im Büro"
-    spans = night.database.read_now(lambda tx: window.current_and_next(tx, key, now))
+    spans = night.database.read_now(lambda tx: window_service.current_and_next(tx, key, now))
     assert [span.start for span in spans] == [now, now + timedelta(days=1)]
-    night.call(schedule.remove, "web")
-    night.call(window.remove, key)
+    night.call(schedule_service.remove, "web")
+    night.call(window_service.remove, key)
     assert night.told("window") == ["created", "changed", "deleted"]
-    assert night.database.read_now(lambda tx: window.current_and_next(tx, key, now)) == (None, None)
+    assert night.database.read_now(lambda tx: window_service.current_and_next(tx, key, now)) == (None, None)

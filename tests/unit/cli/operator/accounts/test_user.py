@@ -9,7 +9,7 @@ from click.testing import Result
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.accounts.user import app
-from nanny_ops.control.accounts.store import audit_store as audit
+from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.app import open_database
 from nanny_ops.control.db.audit_actor import CALLER, SYSTEM
 from nanny_ops.control.settings import Settings
@@ -62,8 +62,8 @@ def test_who_typed_it_is_noted(tmp_path: Path) -> None:
     add(with_store(tmp_path), "a@example.com")
     run(tmp_path, "disable", "--email", "a@example.com")
     database = open_database(Settings(data_dir=tmp_path))
-    rows = database.read_now(lambda tx: audit.after(tx, audit.Filter(teams=None), 0))
-    assert database.read_now(audit.verify).problem == ""
+    rows = database.read_now(lambda tx: audit_store.after(tx, audit_store.Filter(teams=None), 0))
+    assert database.read_now(audit_store.verify).problem == ""
     database.close()
     assert [(row.action, row.kind, row.actor) for row in rows] == [
         ("user.add", "local", f"uid-{os.getuid()}"),

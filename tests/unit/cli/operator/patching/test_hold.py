@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.patching import hold as exception
+from nanny_ops.cli.operator.patching import hold
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.package_exception import PackageException, UnaffectedOrder
 
@@ -17,23 +17,23 @@ MADE = PackageException(
 
 @pytest.mark.parametrize("more", [["--tag", "a", "--guest", "100"], ["--days", "1", "--expires-at", "2030-01-01"]])
 def test_contradictions_are_refused_before_anything_is_sent(more: list[str]) -> None:
-    done = CliRunner().invoke(exception.app, ["add", "nginx", "--reason", "r", *more])
+    done = CliRunner().invoke(hold.app, ["add", "nginx", "--reason", "r", *more])
     assert isinstance(done.exception, SettingsError)
 
 
 def test_a_row_says_where_and_until_when() -> None:
-    row = exception._row(MADE)
+    row = hold._row(MADE)
     assert (row["where"], row["ends"]) == ("group web", "when removed")
 
 
 def test_who_changes_one_hears_what_it_reaches_and_what_not(capsys: pytest.CaptureFixture[str]) -> None:
     late = UnaffectedOrder(operation_id="patch-1", agent_id="agent-1", target="lxc:100", mode="apply")
-    exception.print_affected_orders(replace(MADE, reaches=2, unreached=[late]), "leaves")
+    hold.print_affected_orders(replace(MADE, reaches=2, unreached=[late]), "leaves")
     told = capsys.readouterr()
     assert told.out == ""
     assert told.err == (
         "It counts at once: each of 2 orders that wait leaves nginx.\n"
         "Too late for patch-1, an apply on lxc:100 that is already running.\n"
     )
-    exception.print_affected_orders(replace(MADE, reaches=0), "leaves")
+    hold.print_affected_orders(replace(MADE, reaches=0), "leaves")
     assert capsys.readouterr().err == ""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.cli.operator.patching import patch_choice as choice
+from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.errors import SettingsError
 
 
@@ -10,13 +10,13 @@ from nanny_ops.errors import SettingsError
     "text", ["nginx,curl", "nginx; curl", "nginx\r\ncurl\r\n", '"nginx"\t"curl"', "\ufeffnginx\ncurl\n"]
 )
 def test_a_list_is_read_however_it_was_saved(text: str) -> None:
-    assert choice.split_values([text, "vim"]) == ["nginx", "curl", "vim"]
+    assert patch_choice.split_values([text, "vim"]) == ["nginx", "curl", "vim"]
 
 
 def test_numbers_and_ranges_are_told_apart() -> None:
-    assert choice.numbers(["100,102", "110-120"]) == {"vmids": [100, 102], "ranges": ["110-120"]}
+    assert patch_choice.numbers(["100,102", "110-120"]) == {"vmids": [100, 102], "ranges": ["110-120"]}
     with pytest.raises(SettingsError, match="100-120"):
-        choice.numbers(["web1"])
+        patch_choice.numbers(["web1"])
 
 
 @pytest.mark.parametrize(
@@ -33,17 +33,21 @@ def test_numbers_and_ranges_are_told_apart() -> None:
     ],
 )
 def test_probes(text: str, fields: dict[str, object]) -> None:
-    assert choice.probe(text) == {"kind": text.partition(":")[0], **fields}
+    assert patch_choice.probe(text) == {"kind": text.partition(":")[0], **fields}
 
 
 @pytest.mark.parametrize("text", ["", "ping:a", "tcp:web", "load:x", "command:'a"])
 def test_what_is_no_probe_is_refused(text: str) -> None:
     with pytest.raises(SettingsError, match="is not a probe"):
-        choice.probe(text)
+        patch_choice.probe(text)
 
 
 def test_hooks_say_what_their_failure_means() -> None:
-    assert choice.hook("pre", "drain-1")["on_failure"] == "must-succeed"
-    assert choice.hook("post", "tell-1:always") == {"stage": "post", "script_id": "tell-1", "on_failure": "always"}
+    assert patch_choice.hook("pre", "drain-1")["on_failure"] == "must-succeed"
+    assert patch_choice.hook("post", "tell-1:always") == {
+        "stage": "post",
+        "script_id": "tell-1",
+        "on_failure": "always",
+    }
     with pytest.raises(SettingsError):
-        choice.hook("pre", "drain-1:never")
+        patch_choice.hook("pre", "drain-1:never")

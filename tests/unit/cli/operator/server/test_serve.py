@@ -18,7 +18,7 @@ from nanny_ops.cli.operator.server.serve import (
     refuse_open_bind,
     uvicorn_config,
 )
-from nanny_ops.control.admin import certificate
+from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
 from tests.saved_file import SAVES
@@ -63,7 +63,7 @@ def test_the_proxy_of_the_example_closes_idle_connections_first() -> None:
 
 def test_a_certificate_that_cannot_be_used_is_named(tmp_path: Path) -> None:
     check_certificate(None, None)
-    made = [certificate.make_authority(datetime.now(UTC)) for _ in range(2)]
+    made = [admin_certificate.make_authority(datetime.now(UTC)) for _ in range(2)]
     cert, key, other = tmp_path / "cert.pem", tmp_path / "key.pem", tmp_path / "other.pem"
     cert.write_bytes(made[0].certificate)
     with pytest.raises(SettingsError, match=r"--tls-key: .*key\.pem cannot be read: No such file"):
@@ -77,7 +77,7 @@ def test_a_certificate_that_cannot_be_used_is_named(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("save", SAVES)
 def test_a_certificate_is_not_refused_for_how_it_was_saved(tmp_path: Path, save: str) -> None:
-    made = certificate.make_authority(datetime.now(UTC))
+    made = admin_certificate.make_authority(datetime.now(UTC))
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
     cert.write_bytes(SAVES[save](made.certificate.decode()))
     key.write_bytes(SAVES[save](made.key.decode()))

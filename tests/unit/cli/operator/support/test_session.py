@@ -9,7 +9,7 @@ import pytest
 
 from nanny_ops.cli.operator.support.session import PATH, Credential, Renewal, claims, read_login, write_login
 from nanny_ops.client import Client
-from nanny_ops.control.accounts import sessions as session
+from nanny_ops.control.accounts import sessions
 from nanny_ops.control.accounts.keyring import Keyring
 from nanny_ops.errors import TokenExpired, TokenInvalid, Unauthorized, Unavailable
 
@@ -29,7 +29,7 @@ class Plane:
             old = self.keys.read_session(httpx.Response(200, content=request.content).json()["refresh_token"], self.now)
             if self.ended:
                 return httpx.Response(401, json={})
-            return httpx.Response(200, json=session._tokens(self.keys, "u", old.session, old.began, self.now))
+            return httpx.Response(200, json=sessions._tokens(self.keys, "u", old.session, old.began, self.now))
         try:
             self.keys.read_access(request.headers["authorization"].removeprefix("Bearer "), self.now)
         except (TokenExpired, TokenInvalid):
@@ -38,7 +38,7 @@ class Plane:
 
 
 def begin(plane: Plane, folder: Path) -> tuple[Path, Credential]:
-    told = session.begin(plane.keys, "u", plane.now)
+    told = sessions.begin(plane.keys, "u", plane.now)
     kept = Credential(URL, told["access_token"], "", told["refresh_token"])
     write_login(folder / "login.json", kept)
     return folder / "login.json", kept

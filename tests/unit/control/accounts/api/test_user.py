@@ -6,8 +6,8 @@ from pathlib import Path
 import httpx
 import pytest
 
-from nanny_ops.control.accounts import users as people
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import micros, now
@@ -31,19 +31,19 @@ async def test_a_password_that_changes_while_it_is_checked_opens_no_session(
     control.phase = "ready"
     prepare(control.database)
     control.database.start()
-    hashed = people.hash_password(PASSWORD)
-    user = await control.database.write(lambda tx: people.add(tx, ADDRESS, "viewer", hashed, now()))
+    hashed = users.hash_password(PASSWORD)
+    user = await control.database.write(lambda tx: users.add(tx, ADDRESS, "viewer", hashed, now()))
     meanwhile: list[Callable[[], None]] = [
         lambda: None,
-        lambda: control.database.write_now(lambda tx: users.change(tx, user.id, sessions_since=micros(now()))),
+        lambda: control.database.write_now(lambda tx: user_store.change(tx, user.id, sessions_since=micros(now()))),
     ]
 
     def checked(stored: str, password: str) -> bool:
         meanwhile.pop(0)()
         return is_password(stored, password)
 
-    is_password = people.is_password
-    monkeypatch.setattr(people, "is_password", checked)
+    is_password = users.is_password
+    monkeypatch.setattr(users, "is_password", checked)
     came = []
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://test") as client:
         for _ in range(2):

@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.accounts.store import user_store as users
+from nanny_ops.control.accounts.store import user_store
 from tests.unit.control.app_fixtures import PASSWORD
 from tests.unit.control.console_fixtures import submit
 
@@ -28,7 +28,7 @@ def test_a_new_password_needs_the_current_one_and_a_repetition(console: TestClie
 
 def test_the_audit_log_is_filtered_by_days(console: TestClient) -> None:
     control, user_id = console.app.state.control, console.get("/api/auth/me").json()["id"]
-    control.database.write_now(lambda tx: users.change(tx, user_id, is_admin=True))
+    control.database.write_now(lambda tx: user_store.change(tx, user_id, is_admin=True))
     control.sessions.forget(user_id)
     assert "user.add" in console.get("/console/audit?since=2026-01-31&until=2026-01-31").text
     assert "No entry" in console.get("/console/audit?since=0001-01-01&until=2026-01-30").text

@@ -10,7 +10,7 @@ import pytest
 from sqlalchemy import text
 from sqlalchemy.exc import DBAPIError
 
-from nanny_ops.control.accounts.store import audit_store as store
+from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.accounts.store.audit_store import BROKEN, ZERO_HASH, Filter, Verdict
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.audit_actor import CALLER, Caller
@@ -48,15 +48,15 @@ def tamper(log: Database) -> Tamper:
 
 
 def add(database: Database, thing: str, at: int = 1, action: str = "patch.create", **detail: Any) -> None:
-    database.write_now(lambda tx: store.append(tx, at, action, thing, "team-1", detail))
+    database.write_now(lambda tx: audit_store.append(tx, at, action, thing, "team-1", detail))
 
 
 def verify(database: Database, after: int = 0) -> Verdict:
-    return database.read_now(lambda tx: store.verify(tx, after))
+    return database.read_now(lambda tx: audit_store.verify(tx, after))
 
 
-def rows(database: Database) -> list[store.Row]:
-    return database.read_now(lambda tx: store.after(tx, Filter(teams=None), 0))
+def rows(database: Database) -> list[audit_store.Row]:
+    return database.read_now(lambda tx: audit_store.after(tx, Filter(teams=None), 0))
 
 
 def test_entries_are_sealed_to_each_other(log: Database) -> None:
@@ -112,7 +112,7 @@ def test_a_changed_entry_is_named(log: Database, tamper: Tamper, column: str, va
 
 def test_a_changed_entry_with_a_hash_that_fits_is_found_at_the_next(log: Database, tamper: Tamper) -> None:
     forged = replace(rows(log)[2], actor="somebody-else")
-    tamper("UPDATE audit SET actor = :a, hash = :h WHERE seq = 3", a=forged.actor, h=store.digest(forged))
+    tamper("UPDATE audit SET actor = :a, hash = :h WHERE seq = 3", a=forged.actor, h=audit_store.digest(forged))
     assert (verify(log).seq, verify(log).problem) == (4, "does not match the hash of the row before it")
 
 
@@ -168,13 +168,13 @@ def test_an_older_copy_is_found_by_a_hash_kept_elsewhere(log: Database, tamper: 
         **head._mapping,
     )
     assert verify(log).problem == ""
-    assert not log.read_now(lambda tx: store.has_hash(tx, kept))
-    assert log.read_now(lambda tx: store.has_hash(tx, head.hash))
+    assert not log.read_now(lambda tx: audit_store.has_hash(tx, kept))
+    assert log.read_now(lambda tx: audit_store.has_hash(tx, head.hash))
 
 
 async def test_it_is_there_if_and_only_if_the_change_is(log: Database) -> None:
     def change_and_fail(tx: Tx) -> None:
-        store.append(tx, 9, "patch.create", "op-9", "", {})
+        audit_store.append(tx, 9, "patch.create", "op-9", "", {})
         raise ValueError("no")
 
     with pytest.raises(ValueError, match="no"):
@@ -189,7 +189,7 @@ async def test_two_control_planes_write_one_chain(database: Database) -> None:
     other.start()
 
     async def write(one: Database, number: int) -> None:
-        await one.write(lambda tx: store.append(tx, number, "revoke", f"agent-{number}", "", {}))
+        await one.write(lambda tx: audit_store.append(tx, number, "revoke", f"agent-{number}", "", {}))
 
     await asyncio.gather(*(write(one, number) for number in range(10) for one in (database, other)))
     other.close()
@@ -199,9 +199,9 @@ async def test_two_control_planes_write_one_chain(database: Database) -> None:
 
 async def test_it_is_noted_who_asked(log: Database) -> None:
     token = CALLER.set(ANN)
-    await log.write(lambda tx: store.append(tx, 9, "revoke", "agent-1", "", {"hostname": "pve1"}))
+    await log.write(lambda tx: audit_store.append(tx, 9, "revoke", "agent-1", "", {"hostname": "pve1"}))
     CALLER.reset(token)
-    await log.write(lambda tx: store.append(tx, 9, "patch.end", "op-1", "", {}))
+    await log.write(lambda tx: audit_store.append(tx, 9, "patch.end", "op-1", "", {}))
     ann, system = rows(log)[-2:]
     assert (ann.kind, ann.actor, ann.name, ann.token_id) == ("person", "user-1", "ann@example.com", "token-1")
     assert (ann.peer, ann.request_id, ann.detail) == ("192.0.2.1", "r-1", '{"hostname": "pve1"}')
@@ -219,7 +219,7 @@ def test_filters_narrow_down(log: Database) -> None:
 
     def found(**wanted: Any) -> list[int]:
         given = Filter(**{"teams": None, **wanted})
-        return [row.seq for row in log.read_now(lambda tx: store.page(tx, given, 50, 0))[0]]
+        return [row.seq for row in log.read_now(lambda tx: audit_store.page(tx, given, 50, 0))[0]]
 
     assert found(action="patch.end") == [6]
     assert found(object="op-1") == [6, 1]
@@ -230,9 +230,9 @@ def test_filters_narrow_down(log: Database) -> None:
 
 def test_a_database_of_an_earlier_release_has_none(tmp_path: Path) -> None:
     database = Database(sqlite_url(tmp_path))
-    assert not database.read_now(store.has_table)
+    assert not database.read_now(audit_store.has_table)
     schema.upgrade(database)
-    assert database.read_now(store.has_table)
+    assert database.read_now(audit_store.has_table)
     database.close()
 
 
@@ -242,12 +242,12 @@ def test_entries_of_one_commit_follow_each_other_past_one_that_is_undone(tmp_pat
     schema.upgrade(database)
 
     def undone(tx: Tx) -> None:
-        store.append(tx, 2, "patch.create", "op-2", "team-1", {})
+        audit_store.append(tx, 2, "patch.create", "op-2", "team-1", {})
         raise Conflict
 
     async def go() -> list[Any]:
         def kept(number: int) -> Callable[[Tx], None]:
-            return lambda tx: store.append(tx, number, "patch.create", f"op-{number}", "team-1", {})
+            return lambda tx: audit_store.append(tx, number, "patch.create", f"op-{number}", "team-1", {})
 
         waiting = [asyncio.ensure_future(database.write(run)) for run in (kept(1), undone, kept(3), kept(4))]
         await asyncio.sleep(0)
@@ -262,5 +262,7 @@ def test_entries_of_one_commit_follow_each_other_past_one_that_is_undone(tmp_pat
 
 
 def test_the_hash_of_a_row_stays_as_released() -> None:
-    row = store.Row(1, 2, "person", "user-1", "Zo\xeb\x7f", "", "a.b", "x", "t", "", "", '{"a": 1}', ZERO_HASH, "")
-    assert store.digest(row) == "25f56b797f5f6d5d8e6474e982330ace9b2a8883ce9a1e71f3501fa518de2b9d"
+    row = audit_store.Row(
+        1, 2, "person", "user-1", "Zo\xeb\x7f", "", "a.b", "x", "t", "", "", '{"a": 1}', ZERO_HASH, ""
+    )
+    assert audit_store.digest(row) == "25f56b797f5f6d5d8e6474e982330ace9b2a8883ce9a1e71f3501fa518de2b9d"

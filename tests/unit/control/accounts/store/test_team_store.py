@@ -2,18 +2,18 @@
 
 from datetime import datetime
 
-from nanny_ops.control.accounts import users as people
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.protocol.clock import micros
 
 
 def test_the_default_team_is_made_once(database: Database, now: datetime) -> None:
-    database.write_now(lambda tx: teams.ensure_default(tx, micros(now)))
-    assert database.read_now(teams.every) == [teams.DEFAULT]
+    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now)))
+    assert database.read_now(team_store.every) == [team_store.DEFAULT]
 
 
 def test_roles_of_a_person(database: Database, now: datetime) -> None:
-    user = database.write_now(lambda tx: people.add(tx, "a@example.com", "viewer", "x", now))
-    assert database.read_now(lambda tx: teams.roles_of(tx, user.id)) == {teams.DEFAULT: "viewer"}
-    assert database.read_now(lambda tx: teams.roles_of(tx, "user-none")) == {}
+    user = database.write_now(lambda tx: users.add(tx, "a@example.com", "viewer", "x", now))
+    assert database.read_now(lambda tx: team_store.roles_of(tx, user.id)) == {team_store.DEFAULT: "viewer"}
+    assert database.read_now(lambda tx: team_store.roles_of(tx, "user-none")) == {}

@@ -6,8 +6,8 @@ from typing import Any
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import policies as policy
-from nanny_ops.control.agents.store import agent_store as agents
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.feature import ANNOUNCED, QUESTIONS
@@ -26,7 +26,7 @@ def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:
 
 def test_lost_quorum_a_full_storage_and_a_silent_agent(console: TestClient, fleet: TestClient, now: datetime) -> None:
     Reporter(fleet).report(now + timedelta(seconds=1), 1, quorate=0)
-    fleet.app.state.control.database.write_now(lambda tx: agents.change(tx, "a2", last_seen=micros(now) - 10**10))
+    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a2", last_seen=micros(now) - 10**10))
     page = console.get("/console").text
     for problem in ("Cluster lab has no quorum", "Storage local on pve1 is 95 % full", "The agent on pve2 is silent"):
         assert problem in page
@@ -46,8 +46,8 @@ def report_policy(fleet: TestClient, now: datetime, **fields: Any) -> None:
     agent, report = HostAgent("a1", TEAM, "pve1"), PolicyReport(file="/policy.toml", **fields)
 
     def write(tx: Tx) -> None:
-        agents.change(tx, "a1", features=[name for name in ANNOUNCED if name != QUESTIONS])
-        policy.ingest(tx, agent, report, now)
+        agent_store.change(tx, "a1", features=[name for name in ANNOUNCED if name != QUESTIONS])
+        policies.ingest(tx, agent, report, now)
 
     fleet.app.state.control.database.write_now(write)
 

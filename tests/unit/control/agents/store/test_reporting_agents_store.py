@@ -5,11 +5,9 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import reporting_agents_store as reporting_agents
+from nanny_ops.control.agents.store import agent_store, reporting_agents_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet.store import inventory_store as store
-from nanny_ops.control.fleet.store import proxmox_store as proxmox
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
@@ -40,11 +38,13 @@ def test_whose_word_counts(
 
     def write(tx: Tx) -> set[str]:
         if values:
-            agents.change(tx, "a1", **values)
-        store.put_reporter(tx, Reporter("a1", TEAM, "c1", node, at, at, at), known=True)
-        store.put_scope(tx, Scope("c1", TEAM, at, speaker="a1", speaker_until=at + until * SECOND), known=False)
-        found, _ = proxmox.guest_page(tx, [TEAM], 10, 0, proxmox.GuestFilter(node="pve1", kind="lxc"))
+            agent_store.change(tx, "a1", **values)
+        inventory_store.put_reporter(tx, Reporter("a1", TEAM, "c1", node, at, at, at), known=True)
+        inventory_store.put_scope(
+            tx, Scope("c1", TEAM, at, speaker="a1", speaker_until=at + until * SECOND), known=False
+        )
+        found, _ = proxmox_store.guest_page(tx, [TEAM], 10, 0, proxmox_store.GuestFilter(node="pve1", kind="lxc"))
         assert [one.id for one in found] == ["guest-100", "guest-102", "guest-104"]
-        return reporting_agents.unreported_ids(tx, "guest", found[:2], at)
+        return reporting_agents_store.unreported_ids(tx, "guest", found[:2], at)
 
     assert database.write_now(write) == ({"guest-100", "guest-102"} if mute else set())

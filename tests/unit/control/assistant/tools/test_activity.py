@@ -1,6 +1,6 @@
 from datetime import timedelta
 
-from nanny_ops.control.events import fleet_events as change
+from nanny_ops.control.events import fleet_events
 from nanny_ops.protocol.clock import micros
 from tests.unit.control.assistant.site import TEAM, Site
 
@@ -22,8 +22,8 @@ def test_failed_tasks_belong_to_a_guest_and_a_period(known: Site) -> None:
 
 
 def test_events_belong_to_a_guest(site: Site) -> None:
-    moved = change.Change("guest.migrated", "lxc/101", detail={"from": "pve2", "to": "pve1"})
-    place = change.Place(TEAM, site.scope, site.scope, "alpha")
-    site.database.write_now(lambda tx: change.emit(tx, place, [moved], micros(site.now)))
+    moved = fleet_events.Change("guest.migrated", "lxc/101", detail={"from": "pve2", "to": "pve1"})
+    place = fleet_events.Place(TEAM, site.scope, site.scope, "alpha")
+    site.database.write_now(lambda tx: fleet_events.emit(tx, place, [moved], micros(site.now)))
     assert [row["detail"] for row in site.call("recent_events", targets=["web1"]).rows] == ["from pve2, to pve1"]
     assert site.call("recent_events", tags=["dev"]).rows == []

@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from nanny_ops.control.assistant import tool_calls
-from nanny_ops.control.investigations import transcripts as transcript
+from nanny_ops.control.investigations import transcripts
 from nanny_ops.protocol.assistant import ToolCall
 from tests.unit.control.assistant.site import TEAM, Site
 
@@ -17,7 +17,7 @@ async def test_it_is_started_told_asked_and_stopped(site: Site) -> None:
     await site.ask("why is db1 slow?")
     await site.ask("it began after the DNS change")
     [order] = site.placed("investigation")
-    told = site.database.read_now(lambda tx: transcript.load(tx, order))
+    told = site.database.read_now(lambda tx: transcripts.load(tx, order))
     assert (order.target, told.question) == ("qemu:103", "why is db1 slow?\nit began after the DNS change")
     assert "waits for its agent" in await site.answer("any news?")
     assert "cancelled" in await site.answer("stop it")

@@ -7,7 +7,7 @@ from sqlalchemy import event
 from nanny_ops.control.db.tables.core import packages
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import view as schedule_view
-from nanny_ops.control.windows import window_service as window
+from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, Forbidden
 from nanny_ops.protocol.window import WindowRequest
 from tests.unit.control.assistant.site import TEAM, Site
@@ -50,7 +50,7 @@ async def test_a_namesake_with_the_same_vmid_elsewhere_is_not_patched(site: Site
 
 async def test_a_named_window_is_used(site: Site) -> None:
     night = WindowRequest(name="night", cron="0 5 * * *", duration_seconds=7200)
-    site.database.write_now(lambda tx: window.create(tx, site.person, night, site.now))
+    site.database.write_now(lambda tx: window_service.create(tx, site.person, night, site.now))
     site.approve(*(await site.ask("patch pve1 in the night window")).pending_actions)
     [rollout] = site.placed("rollout")
     assert (rollout.request["window"], rollout.request["reboot"]) == ("night", "never")

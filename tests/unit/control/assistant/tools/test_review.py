@@ -2,9 +2,9 @@ from dataclasses import replace
 from datetime import timedelta
 
 from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
-from nanny_ops.control.agents import duplicate
-from nanny_ops.control.orders.store import order_store as operation
-from nanny_ops.control.orders.store.order_store import NEVER, Operation
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from tests.unit.control.assistant.site import Site
 
 
@@ -25,15 +25,15 @@ def test_a_silent_fleet_is_not_healthy(known: Site) -> None:
 
 
 def test_a_duplicate_needs_attention(known: Site) -> None:
-    known.database.write_now(lambda tx: duplicate.flag(tx, "pve1", duplicate.CLONED, known.now))
+    known.database.write_now(lambda tx: duplicate_service.flag(tx, "pve1", duplicate_service.CLONED, known.now))
     assert "the agent is a duplicate" in known.call("fleet_health", targets=["pve1"]).rows[0]["finding"]
 
 
 def test_a_halted_maintenance_needs_attention(known: Site) -> None:
     progress = {"state": "halted", "nodes": [{"name": "pve1", "agent_id": "pve1"}]}
-    halted = Operation("maintenance-1", TEAM, "", "maintenance", "running", "fleet", {}, "user-1", 1, 1, NEVER)
+    halted = StoredOrder("maintenance-1", TEAM, "", "maintenance", "running", "fleet", {}, "user-1", 1, 1, NEVER)
     halted = replace(halted, result=progress, reason="Guest 104 did not start.")
-    known.database.write_now(lambda tx: operation.add(tx, halted))
+    known.database.write_now(lambda tx: order_store.add(tx, halted))
     for selection in ([], ["pve1"], ["web1"]):
         finding = known.call("fleet_health", targets=selection).rows[0]["finding"]
         assert finding.startswith("The maintenance of pve1 is halted. Guest 104 did not start.")

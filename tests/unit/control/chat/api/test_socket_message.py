@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from nanny_ops.control.chat.api import socket_message
+from nanny_ops.control.chat.api import socket_message as socket_message_api
 from nanny_ops.control.chat.api.socket_frame import of_event
 from nanny_ops.control.chat.api.socket_message import QUEUE, Inbox, parse
 from nanny_ops.control.support.limit import Limits
@@ -34,7 +34,7 @@ def test_an_invalid_message_is_explained(text: str, hint: str) -> None:
 @pytest.mark.rows("W-02")
 def test_a_stop_overtakes_waiting_messages_and_the_queue_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     handle, connection = AsyncMock(), Mock(guard=lambda work: work, control=Mock(limits=Limits(enabled=False)))
-    monkeypatch.setattr(socket_message, "identify", AsyncMock())
+    monkeypatch.setattr(socket_message_api, "identify", AsyncMock())
     monkeypatch.setattr(Inbox, "_handle", handle)
 
     async def flood() -> None:

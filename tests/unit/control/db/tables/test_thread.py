@@ -1,6 +1,6 @@
 """The tables of conversations."""
 
-from nanny_ops.control.admin.store import team_content_store as team_content
+from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables import thread as thread_tables
 from tests.unit.control.batch_site import TEAM
@@ -14,5 +14,5 @@ def test_conversations_are_deleted_with_their_team(database: Database) -> None:
 
     answer(database, place(database))
     assert database.read_now(count) == [1, 2, 1]
-    database.write_now(lambda tx: team_content.drop(tx, TEAM))
+    database.write_now(lambda tx: team_content_store.drop(tx, TEAM))
     assert database.read_now(count) == [0, 0, 0]

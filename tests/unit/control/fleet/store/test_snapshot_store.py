@@ -7,7 +7,7 @@ import pytest
 from sqlalchemy.exc import IntegrityError
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet.store import snapshot_store as store
+from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Filter, Snapshot
 from nanny_ops.protocol.clock import micros
 from tests.unit.control import batch_site
@@ -23,14 +23,16 @@ def test_rows_are_found_by_team_name_and_expiry(database: Database, now: datetim
     batch_site.build(database, now)
     strange = replace(ROW, id="s2", name="nanny-2", state="foreign")
     for row in (ROW, strange, replace(ROW, id="s3", name="x" * 512, kind="backup")):
-        database.write_now(lambda tx, row=row: store.put(tx, row, known=False))
+        database.write_now(lambda tx, row=row: snapshot_store.put(tx, row, known=False))
     with database.engine.connect():
-        assert database.read_now(lambda tx: store.find(tx, "s1", [TEAM])) == ROW
-        assert database.read_now(lambda tx: store.find(tx, "s1", ["team-9"])) is None
-        assert database.read_now(lambda tx: store.page(tx, ["team-9"], Filter(), 9, 0)) == ([], 0)
-        assert database.read_now(lambda tx: store.named(tx, "c1", 100, "snapshot", "nanny-2")) == strange
-        assert database.read_now(lambda tx: store.expired(tx, 9, 10)) == [ROW]
-        assert database.read_now(lambda tx: store.expired(tx, 8, 10)) == []
-        assert len(database.read_now(lambda tx: store.page(tx, [TEAM], Filter(before=micros(now)), 9, 0))[0]) == 3
+        assert database.read_now(lambda tx: snapshot_store.find(tx, "s1", [TEAM])) == ROW
+        assert database.read_now(lambda tx: snapshot_store.find(tx, "s1", ["team-9"])) is None
+        assert database.read_now(lambda tx: snapshot_store.page(tx, ["team-9"], Filter(), 9, 0)) == ([], 0)
+        assert database.read_now(lambda tx: snapshot_store.named(tx, "c1", 100, "snapshot", "nanny-2")) == strange
+        assert database.read_now(lambda tx: snapshot_store.expired(tx, 9, 10)) == [ROW]
+        assert database.read_now(lambda tx: snapshot_store.expired(tx, 8, 10)) == []
+        assert (
+            len(database.read_now(lambda tx: snapshot_store.page(tx, [TEAM], Filter(before=micros(now)), 9, 0))[0]) == 3
+        )
     with pytest.raises(IntegrityError):
-        database.write_now(lambda tx: store.put(tx, replace(ROW, id="s4"), known=False))
+        database.write_now(lambda tx: snapshot_store.put(tx, replace(ROW, id="s4"), known=False))

@@ -8,7 +8,7 @@ import pytest
 from fastapi.routing import APIRoute
 from fastapi.testclient import TestClient
 
-from nanny_ops.cli.operator.patching import order as order_cli
+from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.orders.api.order import PLACEABLE, strict
 from nanny_ops.protocol.operation import AnyKind
 from nanny_ops.protocol.reboot import RebootRequest
@@ -69,7 +69,7 @@ def test_a_wrong_field_is_named_as_it_was_sent(fleet: TestClient, wrong: dict[st
 
 def test_a_kind_that_is_placed_elsewhere_is_refused_with_its_route(fleet: TestClient) -> None:
     routes = {route.path for router in ROUTERS for route in router.routes if isinstance(route, APIRoute)}
-    assert set(PLACEABLE) == set(order_cli.PLACEABLE)
+    assert set(PLACEABLE) == set(order.PLACEABLE)
     for kind in set(get_args(AnyKind)) - set(PLACEABLE):
         answer = fleet.post("/api/orders", json={"kind": kind, "agent_id": "a1"})
         named = set(re.findall(r"/api/[\w/-]+", answer.json()["error"]["message"]))

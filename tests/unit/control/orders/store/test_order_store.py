@@ -9,13 +9,12 @@ from typing import Any
 import pytest
 from sqlalchemy import Engine, event
 
-from nanny_ops.control.accounts.store import team_store as teams
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents import enrollment
-from nanny_ops.control.agents.store import agent_store as agents
-from nanny_ops.control.agents.store import enrollment_store as codes
+from nanny_ops.control.agents.store import agent_store, enrollment_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.orders import lifecycle as operations
-from nanny_ops.control.orders.store import order_store as store
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import DeviceAuthStart
@@ -32,13 +31,13 @@ def other(database: Database) -> Iterator[Database]:
 
 
 def placed(tx: Tx, at: int) -> None:
-    row = agents.Agent("agent-1", teams.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
-    agents.add(tx, row)
+    row = agent_store.Agent("agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
+    agent_store.add(tx, row)
     asked = {"mode": "apply", "timeout_seconds": 1}
-    operations.create(
+    lifecycle.create(
         tx,
-        store.Operation(
-            "patch-1", teams.DEFAULT, "agent-1", "patch", "running", "host", asked, "user-1", at, at, at + 10**9
+        order_store.StoredOrder(
+            "patch-1", team_store.DEFAULT, "agent-1", "patch", "running", "host", asked, "user-1", at, at, at + 10**9
         ),
     )
 
@@ -63,10 +62,10 @@ async def test_a_cancel_and_a_result_at_once_do_not_both_end_an_order(
     await database.write(lambda tx: placed(tx, micros(now)))
 
     def end(tx: Tx, pause: Callable[[], None]) -> Any:
-        found = store.of_agent(tx, "patch-1", "agent-1")
+        found = order_store.of_agent(tx, "patch-1", "agent-1")
         pause()
         assert found is not None
-        return operations.move(tx, found, Status.COMPLETED, now)
+        return lifecycle.move(tx, found, Status.COMPLETED, now)
 
     results = await both(database, other, end)
     assert [isinstance(result, Conflict) for result in results] == [False, True]
@@ -76,9 +75,9 @@ async def test_two_sweeps_at_once_expire_an_order_once(database: Database, other
     await database.write(lambda tx: placed(tx, micros(now) - 10**10))
 
     def sweep(tx: Tx, pause: Callable[[], None]) -> int:
-        found = store.overdue(tx, micros(now), 10)
+        found = order_store.overdue(tx, micros(now), 10)
         pause()
-        return len([operations.move(tx, each, Status.EXPIRED, now) for each in found])
+        return len([lifecycle.move(tx, each, Status.EXPIRED, now) for each in found])
 
     assert sum(await both(database, other, sweep)) == 1
 
@@ -87,10 +86,10 @@ async def test_a_device_code_is_used_once_whoever_is_asked(database: Database, o
     started = await database.write(lambda tx: enrollment.start(tx, DeviceAuthStart(), "192.0.2.1", "", now))
 
     def use(tx: Tx, pause: Callable[[], None]) -> bool:
-        found = codes.code_by_user(tx, started.user_code)
+        found = enrollment_store.code_by_user(tx, started.user_code)
         pause()
         assert found is not None
-        codes.change_code(tx, found.device_hash, status="used")
+        enrollment_store.change_code(tx, found.device_hash, status="used")
         return found.status == "pending"
 
     assert await both(database, other, use) == [True, False]
@@ -110,10 +109,10 @@ async def test_orders_that_wait_for_each_other_are_tried_again(
         waits = iter([True])
 
         def run(tx: Tx) -> str:
-            codes.code_by_user(tx, one)
+            enrollment_store.code_by_user(tx, one)
             if next(waits, False) and not database.sqlite:
                 meet.wait(60)
-            found = codes.code_by_user(tx, two)
+            found = enrollment_store.code_by_user(tx, two)
             return "" if found is None else found.user_code
 
         return run
@@ -128,7 +127,7 @@ async def test_the_beginning_of_an_id_finds_it(database: Database, now: datetime
     await database.write(lambda tx: placed(tx, micros(now)))
 
     def found(typed: str) -> tuple[list[str], int]:
-        rows, total = database.read_now(lambda tx: store.page(tx, "patch", [teams.DEFAULT], 10, 0, id=typed))
+        rows, total = database.read_now(lambda tx: order_store.page(tx, "patch", [team_store.DEFAULT], 10, 0, id=typed))
         return [row.id for row in rows], total
 
     assert [found(typed)[1] for typed in ("", "pat", "patch-1", "1", "patch-2", "2", "atch-1", "%", "_")] == (
@@ -145,7 +144,7 @@ def test_a_page_of_all_kinds_does_not_read_every_order(database: Database) -> No
         statements.append((statement, parameters))
 
     event.listen(Engine, "before_cursor_execute", note)
-    database.read_now(lambda tx: store.page(tx, None, [teams.DEFAULT], 50, 0))
+    database.read_now(lambda tx: order_store.page(tx, None, [team_store.DEFAULT], 50, 0))
     event.remove(Engine, "before_cursor_execute", note)
     [page] = [(statement, parameters) for statement, parameters in statements if "LIMIT" in statement]
     with database.engine.connect() as connection:

@@ -3,18 +3,18 @@
 from datetime import datetime
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders.store import order_store as operations
-from nanny_ops.control.orders.store.order_store import Operation
-from nanny_ops.control.patching.store import prune_store as store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import prune_store
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import TEAM
 
 
 def test_open_ones_are_found_by_their_guest(database: Database, now: datetime) -> None:
     batch_site.build(database, now)
-    one = Operation("prune-1", TEAM, "a1", "prune", "pending", "lxc:100", {}, "u", 1, 1, 9, vmid=100)
-    database.write_now(lambda tx: operations.add(tx, one))
-    assert [found.id for found in database.read_now(lambda tx: store.open_on(tx, "c1", "lxc:100"))] == ["prune-1"]
-    assert database.read_now(lambda tx: store.open_on(tx, "c1", "lxc:101")) == []
-    database.write_now(lambda tx: operations.change(tx, "prune-1", status="completed"))
-    assert database.read_now(lambda tx: store.open_on(tx, "c1", "lxc:100")) == []
+    one = StoredOrder("prune-1", TEAM, "a1", "prune", "pending", "lxc:100", {}, "u", 1, 1, 9, vmid=100)
+    database.write_now(lambda tx: order_store.add(tx, one))
+    assert [found.id for found in database.read_now(lambda tx: prune_store.open_on(tx, "c1", "lxc:100"))] == ["prune-1"]
+    assert database.read_now(lambda tx: prune_store.open_on(tx, "c1", "lxc:101")) == []
+    database.write_now(lambda tx: order_store.change(tx, "prune-1", status="completed"))
+    assert database.read_now(lambda tx: prune_store.open_on(tx, "c1", "lxc:100")) == []

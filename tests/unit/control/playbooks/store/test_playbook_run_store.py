@@ -13,10 +13,10 @@ from sqlalchemy.exc import IntegrityError
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.control.orders.store import order_store as operation
-from nanny_ops.control.playbooks import runs as service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.kind import KIND
-from nanny_ops.control.playbooks.store import playbook_run_store as playbook_run
+from nanny_ops.control.playbooks.store import playbook_run_store
 from release.archive import unpack
 from tests.unit.control.conftest import emptied
 from tests.unit.control.orders.store.test_order_events import RECORDED, THEN
@@ -56,14 +56,14 @@ def released(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Databas
 
 def test_released_runs_read_as_before_and_continue(released: Database) -> None:
     schema.upgrade(released)
-    ended = released.read_now(lambda tx: operation.get_many(tx, [ANSWER["id"]]))[ANSWER["id"]]
+    ended = released.read_now(lambda tx: order_store.get_many(tx, [ANSWER["id"]]))[ANSWER["id"]]
     assert asdict(KIND.to_response(ended)) == {**ANSWER, "excluded": {}}
-    assert released.read_now(lambda tx: playbook_run.successful(tx, ended.team_id, "greet", 0)) == [ended]
-    [running] = released.read_now(lambda tx: playbook_run.open_of(tx, "home-2"))
-    spec, progress = service.spec_of(running), service.progress_of(running)
+    assert released.read_now(lambda tx: playbook_run_store.successful(tx, ended.team_id, "greet", 0)) == [ended]
+    [running] = released.read_now(lambda tx: playbook_run_store.open_of(tx, "home-2"))
+    spec, progress = playbook_run.spec_of(running), playbook_run.progress_of(running)
     assert (spec.changes, spec.new_hosts, spec.host_keys) == (True, {"pve9": "192.0.2.9"}, ["a key"])
     assert (progress.events, progress.cancel_requested_at) == (4, "1970-01-01T00:00:01.500Z")
-    assert released.write_now(lambda tx: service.end(tx, running.id, OK, THEN)) is not None
+    assert released.write_now(lambda tx: playbook_run.end(tx, running.id, OK, THEN)) is not None
     with released.engine.connect() as connection:
         assert schema.drift(connection) == []
         if released.sqlite:
