@@ -17,11 +17,11 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 from hypothesis.internal.constants_ast import Constants
 
-from tests.memory_disk import in_memory
 from tests.spec.plugin import pytest_collection_modifyitems, pytest_configure, pytest_runtest_makereport
+from tests.support.memory_disk import in_memory
 
 __all__ = ["pytest_collection_modifyitems", "pytest_configure", "pytest_runtest_makereport"]
-pytest_plugins = ["tests.tiers", "tests.last_failed"]
+pytest_plugins = ["tests.support.tiers", "tests.support.last_failed"]
 
 # No test may depend on how busy the machine is.
 settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])

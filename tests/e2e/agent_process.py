@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.lab.lab import Lab, LabNode
-from tests import forked_program, processes
-from tests.job_contract import supervisors
-from tests.processes import TIME_LIMIT
+from tests.support import forked_program, processes
+from tests.support.job_contract import supervisors
+from tests.support.processes import TIME_LIMIT
 
 #: What the machine's owner allows unless a test says otherwise.
 POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n'

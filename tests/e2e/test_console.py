@@ -15,10 +15,10 @@ from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.demo import EMAIL, Demo, running
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.signature import script_message
-from tests.console import CHECKED, OpenConsole, check_page, chromium, crawl, open_console, sign_in, violations
 from tests.e2e.site import until
 from tests.fakes.model import resolution, serve_model
 from tests.integration.control.conftest import PASSWORD
+from tests.support.console import CHECKED, OpenConsole, check_page, chromium, crawl, open_console, sign_in, violations
 
 __all__ = ["chromium", "open_console"]
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]

@@ -14,7 +14,7 @@ from nanny_ops.lab import lxc
 from nanny_ops.lab.demo import EMAIL
 from tests.e2e.agent_process import processes_naming
 from tests.e2e.site import until
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(400)]
 #: The whole environment, but nothing that would point the demo at another control plane.

@@ -15,7 +15,7 @@ from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import PROGRAM
 from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.fakes.model import ModelServer, resolution, serve_model
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(300)]
 QUESTION = "No space left on device"

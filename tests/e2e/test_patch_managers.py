@@ -16,7 +16,7 @@ from nanny_ops.lab.manager_image import manager_image
 from nanny_ops.lab.sample_packages import INSTALLED, SamplePackage
 from nanny_ops.lab.tree import tree_hash
 from tests.e2e.foreign import MANAGERS, Foreign, Manager
-from tests.lab_fixtures import need_real_containers
+from tests.support.lab_fixtures import need_real_containers
 
 pytestmark = pytest.mark.lxc
 

@@ -12,10 +12,10 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.lab.pve.state.storage import Storage
-from tests import served_page
 from tests.e2e.agent_process import processes_naming
 from tests.e2e.site import LONG_PAUSE, Site, until
-from tests.lab_fixtures import need_real_containers
+from tests.support import served_page
+from tests.support.lab_fixtures import need_real_containers
 
 pytestmark = pytest.mark.lxc
 

@@ -18,7 +18,7 @@ from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.protocol.operation import Outcome
 from tests.e2e.site import Post, Site, until
 from tests.integration.control.conftest import sign_in
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.lxc
 

@@ -25,7 +25,7 @@ from nanny_ops.protocol.signature import encode, key_id
 from tests.fakes.control_plane import AGENT, OPEN, FakeControlPlane, make_context
 from tests.fakes.release import archive
 from tests.fakes.versions import FakeRun, make_prefix
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 KEY = TrustedKey(key_id=key_id(bytes(32)), public_key=encode(bytes(32)), origin="offline", how="file")
 CONTENT = archive("2.0", {"requirements.txt": b"", "pip.whl": b"", "wheels/a.whl": bytes(200_000)})

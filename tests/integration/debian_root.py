@@ -16,8 +16,8 @@ from nanny_ops.machine.packages.note import Notes, read
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
-from tests.lab_fixtures import need_real_containers
-from tests.tiers import is_full
+from tests.support.lab_fixtures import need_real_containers
+from tests.support.tiers import is_full
 
 ALL = sorted(deb.name for deb in OFFERED)
 RELEASES = {"bullseye": ["sh"], "bookworm": ["/busybox", "ash"], "trixie": ["bash"]}

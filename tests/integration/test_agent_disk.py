@@ -22,7 +22,7 @@ from nanny_ops.protocol.enrollment import TokenFile
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.control_plane import URL, FakeControlPlane, patch_record
 from tests.fakes.machine_client import FakeMachineClient
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small file system needs root")
 

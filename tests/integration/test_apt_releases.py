@@ -9,7 +9,7 @@ from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.image import configured_mirror
 from nanny_ops.machine.run import run
 from tests.integration.debian_root import ALL, Root, root
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 __all__ = ["root"]
 

@@ -15,8 +15,8 @@ from nanny_ops.machine import job as jobs
 from nanny_ops.machine.job import BUSY
 from nanny_ops.machine.launcher import detached
 from nanny_ops.machine.verbs import JobPhase, JobResult
-from tests.job_contract import signed
-from tests.processes import TIME_LIMIT
+from tests.support.job_contract import signed
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.fixture

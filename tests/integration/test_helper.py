@@ -36,7 +36,7 @@ from nanny_ops.machine.verbs import (
 )
 from nanny_ops.protocol.signature import key_id
 from tests.fakes.control_plane import FakeControlPlane, make_context, patch_record
-from tests.job_contract import KEY, LONG, PUBLIC, Bench, JobContract, sign, signed
+from tests.support.job_contract import KEY, LONG, PUBLIC, Bench, JobContract, sign, signed
 
 PROGRAM = Path(sys.executable).parent / "nanny-agent-helper"
 #: Becomes the helper with the listening socket as file 3, as systemd starts it: by then its number is known.

@@ -21,8 +21,8 @@ from nanny_ops.machine.verbs import (
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.signature import SigningKey, key_id
 from tests.integration.test_helper import Helper, folder, helper
-from tests.job_contract import KEY, PUBLIC
-from tests.steps import step
+from tests.support.job_contract import KEY, PUBLIC
+from tests.support.steps import step
 
 __all__ = ["folder", "helper"]
 HOST = RebootJob(job_id="r", vmid=None, reason="", timeout_seconds=60)

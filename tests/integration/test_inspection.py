@@ -17,8 +17,8 @@ from nanny_ops.machine.inspection import run_step
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.diagnosis import CommandResult, Scope
 from tests.e2e.site import until
-from tests.processes import TIME_LIMIT
-from tests.steps import CONTAINER, step
+from tests.support.processes import TIME_LIMIT
+from tests.support.steps import CONTAINER, step
 
 pytestmark = pytest.mark.lxc
 FILES = """

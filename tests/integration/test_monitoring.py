@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from fastapi.testclient import TestClient
 
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.control.app_fixtures import fleet
 from tests.unit.control.conftest import empty_store, now
 

@@ -15,10 +15,10 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.house.tree import ROOT
 from tests.integration.control.conftest import enrol_by, make_server, sign_in
 from tests.integration.control.guide import CLUSTER, LXC
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
+from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.skipif(
     not (shutil.which("prometheus") and shutil.which("prometheus-alertmanager")),

@@ -31,11 +31,11 @@ from nanny_ops.machine.supervisor import Supervisor
 from nanny_ops.machine.target import Call, Lxc, folder
 from nanny_ops.machine.verbs import JobPhase, JobResult, ProxmoxAccess, ScriptJob
 from nanny_ops.protocol.probe import Probe
-from tests import processes, served_page
 from tests.fakes.quick_pace import quick_pace
-from tests.job_contract import supervisors
-from tests.lab_fixtures import need_real_containers
-from tests.served_page import ONE
+from tests.support import processes, served_page
+from tests.support.job_contract import supervisors
+from tests.support.lab_fixtures import need_real_containers
+from tests.support.served_page import ONE
 
 pytestmark = pytest.mark.lxc
 

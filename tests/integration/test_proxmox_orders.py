@@ -17,7 +17,7 @@ from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.task import Upid, follow
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import ProxmoxAccess
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 #: Containers of node pve1 in a plan of twelve guests: one on a directory, one on a storage with snapshots.
 PLAIN, SNAP = Guest("pve1", "lxc", 101), Guest("pve1", "lxc", 104)

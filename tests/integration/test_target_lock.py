@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.machine import job as jobs
 from nanny_ops.machine.launcher import detached
 from nanny_ops.machine.verbs import JobPhase, JobResult, ScriptJob
-from tests.job_contract import signed
+from tests.support.job_contract import signed
 
 
 def begin(folder: Path, order: ScriptJob) -> None:

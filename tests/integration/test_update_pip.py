@@ -23,7 +23,7 @@ from release.wheel import MACHINES, PYTHONS, architecture, fetch
 from release.wheelhouse import CACHE
 from tests.fakes.release import archive
 from tests.fakes.versions import make_prefix
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 MINE = f"{sys.version_info.major}.{sys.version_info.minor}"
 pytestmark = pytest.mark.skipif(MINE not in PYTHONS, reason=f"Wheelhouses are not made for Python {MINE}.")

@@ -12,11 +12,11 @@ from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.source import version_of
-from tests.built import built_package
-from tests.house.tree import ROOT
 from tests.integration.control.conftest import Server, make_server
 from tests.machines.agent_node import CODE, GUEST_IMAGE, AgentNode
-from tests.tiers import SUITES, is_full, suite_of
+from tests.support.built import built_package
+from tests.support.tiers import SUITES, is_full, suite_of
+from tests.support.tree import ROOT
 
 
 def need_machines() -> None:

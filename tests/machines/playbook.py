@@ -12,7 +12,7 @@ from typing import Any
 import ansible_runner
 
 from nanny_ops.lab.systemd_machine import SystemdMachine
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 COLLECTIONS = ROOT / "ansible/collections"
 #: Seconds for a playbook; a role takes half a minute on idle cores.

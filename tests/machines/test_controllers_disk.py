@@ -21,7 +21,7 @@ from tests.machines.conftest import need_machines
 from tests.machines.disk_image import TOKEN, DiskImage
 from tests.machines.playbook import COLLECTIONS, Controller
 from tests.machines.tls_door import TlsDoor
-from tests.tiers import SUITES
+from tests.support.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
 #: Written and deleted at once, to see that the search finds what is deleted; and sent to a module that becomes a file.

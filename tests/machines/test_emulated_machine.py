@@ -31,7 +31,7 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import JobPhase, JobResult, ProxmoxAccess, ScriptJob
 from nanny_ops.protocol.probe import Probe
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
 VMID = 201

@@ -19,11 +19,11 @@ from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.lab.testbed import Testbed
 from nanny_ops.lab.testbed_plan import MachinePlan, TestbedPlan
-from tests.house.tree import ROOT
 from tests.machines.admin_terminal import Answer, Terminal
 from tests.machines.conftest import need_machines
 from tests.machines.documented_commands import CLONE, Command, pattern, read
-from tests.tiers import SUITES
+from tests.support.tiers import SUITES
+from tests.support.tree import ROOT
 
 # The packages are built on the way, and the first test may have to make the images.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(1800)]

@@ -5,9 +5,9 @@ import pytest
 from nanny_ops.machine.frame import HEAD, read_reply, write_verb
 from nanny_ops.machine.verbs import HelperAnswer, HelperVerb, JobPhase, RestartJob, StartJob
 from nanny_ops.protocol.diagnosis import StepResults
-from tests.job_contract import PUBLIC, Bench, Gated, JobContract, never_again, outcome, signed, wait
 from tests.machines.agent_node import PYTHON, AgentNode
-from tests.steps import step
+from tests.support.job_contract import PUBLIC, Bench, Gated, JobContract, never_again, outcome, signed, wait
+from tests.support.steps import step
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 #: Carries out each verb from a socket in a fork, which then ends; starting Python for each would cost far more.

@@ -14,7 +14,7 @@ from nanny_ops.lab.machine_lab import MachineLab
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from tests.machines.agent_node import PYTHON, AgentNode
 from tests.machines.conftest import need_machines
-from tests.tiers import SUITES
+from tests.support.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 TOKEN = "/etc/nanny-ops/pve-job-token"

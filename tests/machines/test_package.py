@@ -17,10 +17,10 @@ from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.source import version_of
-from tests.built import built_package
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
 from tests.machines.tls_door import TlsDoor
+from tests.support.built import built_package
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]

@@ -11,7 +11,7 @@ from nanny_ops.lab.deb import build as build_deb
 from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
 from nanny_ops.machine.run import ProcessResult, run
 from tests.machines.conftest import need_machines
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 # The first run has to make the image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]

@@ -13,8 +13,8 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.integration.control.test_playbook_api import ended, order
 from tests.machines.conftest import need_machines
-from tests.processes import TIME_LIMIT
-from tests.tiers import SUITES
+from tests.support.processes import TIME_LIMIT
+from tests.support.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(600)]
 

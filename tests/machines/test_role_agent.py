@@ -18,13 +18,13 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.package import build
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build as build_wheelhouse
-from tests.built import EPOCH
-from tests.house.tree import ROOT
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
 from tests.machines.playbook import Controller, Play
 from tests.machines.tls_door import TlsDoor
-from tests.tiers import SUITES
+from tests.support.built import EPOCH
+from tests.support.tiers import SUITES
+from tests.support.tree import ROOT
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]

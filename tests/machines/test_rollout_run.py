@@ -21,15 +21,15 @@ from nanny_ops.protocol.clock import now, stamp
 from release.package import build
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build as build_wheelhouse
-from tests.built import EPOCH
 from tests.integration.collection.conftest import Ansible
 from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.integration.control.test_playbook_api import order
 from tests.machines.conftest import need_machines
 from tests.machines.disk_image import TOKEN, DiskImage
 from tests.machines.tls_door import TlsDoor
-from tests.processes import TIME_LIMIT
-from tests.tiers import SUITES
+from tests.support.built import EPOCH
+from tests.support.processes import TIME_LIMIT
+from tests.support.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
 OLD, NEW = "9.0.0", "9.0.1"

@@ -19,7 +19,7 @@ from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.run import run
 from tests.machines.conftest import need_machines
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]

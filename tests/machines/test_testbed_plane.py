@@ -16,9 +16,9 @@ import pytest
 
 from nanny_ops.lab import systemd_machine, testbed_keeper
 from nanny_ops.lab.testbed_keeper import OWNER, Process
-from tests import processes
 from tests.machines.conftest import need_machines
-from tests.processes import TIME_LIMIT
+from tests.support import processes
+from tests.support.processes import TIME_LIMIT
 
 # The first one may have to make the images.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]

@@ -18,10 +18,10 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.archive import unpack
 from release.wheel import MACHINES, Wheel, architecture
 from release.wheelhouse import manifest, pack, requirements
-from tests.built import EPOCH, built_wheelhouse
 from tests.integration.control.conftest import make_server, sign_in
 from tests.machines.conftest import need_machines
 from tests.machines.tls_door import TlsDoor
+from tests.support.built import EPOCH, built_wheelhouse
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
 OLD, NEW, BAD = "9.0.0", "9.0.1", "9.0.2"

@@ -33,7 +33,7 @@ from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.machines.conftest import need_machines
-from tests.steps import VM, step
+from tests.support.steps import VM, step
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 VMID = 201

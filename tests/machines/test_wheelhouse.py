@@ -14,8 +14,8 @@ from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.archive import unpack
 from release.wheelhouse import PACKAGING
-from tests.built import built_wheelhouse
 from tests.machines.conftest import need_machines
+from tests.support.built import built_wheelhouse
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]

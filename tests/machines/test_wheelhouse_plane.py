@@ -15,9 +15,9 @@ from release.archive import unpack
 from release.product import CONTROL_PLANE
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build
-from tests.built import EPOCH
 from tests.machines.conftest import need_machines
-from tests.tiers import SUITES
+from tests.support.built import EPOCH
+from tests.support.tiers import SUITES
 
 # The first one may have to make the image and to fetch seventy megabytes of wheels.
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]

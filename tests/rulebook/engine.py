@@ -11,7 +11,7 @@ from pathlib import Path
 import psutil
 import yaml
 
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 #: Where ./run test rulebook puts what requirements/rulebook.txt locks.
 BIN = ROOT / ".cache/rulebook/bin"

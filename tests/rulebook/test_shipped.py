@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.tree import ROOT
 from tests.rulebook.engine import BIN, COLLECTIONS
+from tests.support.tree import ROOT
 
 RULEBOOKS = sorted((COLLECTIONS / "ansible_collections/nanny/ops/extensions/eda/rulebooks").glob("*.yml"))
 ENVIRONMENT = ROOT / "packaging/execution-environment/execution-environment.yml"

@@ -12,7 +12,7 @@ from argon2.profiles import CHEAPEST
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.db import engine
-from tests.memory_disk import in_memory
+from tests.support.memory_disk import in_memory
 from tests.unit.control.statement_cache import create_sharing_engine
 
 CHEAP = PasswordHasher.from_parameters(CHEAPEST)

@@ -14,8 +14,8 @@ import httpx
 import pytest
 import yaml
 
-from tests.house.tree import ROOT
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
+from tests.support.tree import ROOT
 
 COLLECTIONS = ROOT / "ansible" / "collections"
 BIN = Path(sys.executable).parent

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.tree import ROOT
 from tests.integration.collection.conftest import Ansible
+from tests.support.tree import ROOT
 
 COLLECTION = ROOT / "ansible" / "collections" / "ansible_collections" / "nanny" / "ops"
 #: Programs of Ansible start slowly where all cores are busy.

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from nanny_ops.protocol.token import AGENT_PREFIX, OPERATOR_PREFIX
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 Enrol = Callable[..., Agent]
 #: Each module is a process that Ansible packs and starts; ten of them take a minute where all cores are busy.

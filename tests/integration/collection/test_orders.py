@@ -11,10 +11,10 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.house.tree import ROOT
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
+from tests.support.tree import ROOT
 
 SOURCE = ROOT / "ansible/collections/ansible_collections/nanny/ops/extensions/eda/plugins/event_source/events.py"
 OPENSSL = {"name": "openssl", "version": "3.0.15-1", "old_version": "3.0.14-1", "action": "upgrade", "security": True}

@@ -19,7 +19,7 @@ from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.machine.verbs import ProxmoxAccess, ReadProxmox
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 CONTAINER, MACHINE = Guest("pve1", "lxc", 101), Guest("pve1", "qemu", 201)
 DAY = 86400

@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from tests.integration.collection.conftest import BIN, Ansible
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 #: Programs of Ansible start slowly where all cores are busy.
 pytestmark = pytest.mark.timeout(300)

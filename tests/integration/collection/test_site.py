@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.tree import ROOT
 from tests.integration.collection.conftest import quick_start
+from tests.support.tree import ROOT
 
 ROLES = {
     "control_plane/tasks/main": """

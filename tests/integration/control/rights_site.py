@@ -15,7 +15,7 @@ from nanny_ops.protocol import signature
 from nanny_ops.protocol.clock import now, stamp
 from nanny_ops.protocol.feature import ANNOUNCED
 from tests.fakes.release import archive
-from tests.served_app import ServedApp, wait_for
+from tests.support.served_app import ServedApp, wait_for
 
 #: In the names of the team's things, and in what its machines have printed.
 OURS, PRINTED = "ourteam", "printedtext"

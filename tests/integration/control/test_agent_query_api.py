@@ -10,9 +10,9 @@ import pytest
 
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
-from tests import forked_program
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.test_token_api import own, until
+from tests.support import forked_program
 
 Enrol = Callable[..., Agent]
 

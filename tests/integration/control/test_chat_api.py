@@ -10,7 +10,8 @@ import pytest
 
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.clock import parse_stamp
-from tests.conversation import (
+from tests.integration.control.conftest import Server
+from tests.support.conversation import (
     GREETING,
     QUESTION,
     asker,
@@ -23,7 +24,6 @@ from tests.conversation import (
     read_turn,
     send,
 )
-from tests.integration.control.conftest import Server
 
 __all__ = ["asker", "plane"]
 

@@ -14,8 +14,9 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from nanny_ops.control.chat.pages.chat import EXAMPLES
-from tests.console import OpenConsole, check_page, chromium, open_console
-from tests.conversation import (
+from tests.integration.control.conftest import Server, sign_in
+from tests.support.console import OpenConsole, check_page, chromium, open_console
+from tests.support.conversation import (
     CHANGE,
     PATIENCE,
     QUESTION,
@@ -26,7 +27,6 @@ from tests.conversation import (
     plane,
     read_turn,
 )
-from tests.integration.control.conftest import Server, sign_in
 
 __all__ = ["asker", "chromium", "open_console", "plane"]
 pytestmark = pytest.mark.timeout(600)

@@ -7,7 +7,8 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator.main import app
-from tests.conversation import (
+from tests.integration.control.conftest import Server
+from tests.support.conversation import (
     CHANGE,
     GREETING,
     QUESTION,
@@ -15,7 +16,6 @@ from tests.conversation import (
     plane,
     token_of,
 )
-from tests.integration.control.conftest import Server
 
 __all__ = ["asker", "plane"]
 

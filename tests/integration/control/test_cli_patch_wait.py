@@ -16,9 +16,9 @@ import typer
 
 from nanny_ops.cli.operator.patching import patch_wait
 from nanny_ops.errors import Unreachable
-from tests.house.tree import ROOT
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver, eventually
+from tests.support.tree import ROOT
 
 PAGE = (ROOT / "docs" / "timers.md").read_text()
 Enrol = Callable[..., Agent]

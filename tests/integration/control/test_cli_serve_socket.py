@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.control.conftest import Server, sign_in
-from tests.served_app import close_code, receive, serve_app, until, wait_for
+from tests.support.served_app import close_code, receive, serve_app, until, wait_for
 from tests.unit.control.conftest import emptied
 
 

@@ -9,7 +9,7 @@ from typer.testing import CliRunner, Result
 from nanny_ops.cli.operator.scripts import script, signing_key
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from tests.integration.control.conftest import Server
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 def call(server: Server, client: httpx.Client, app: Any, *words: str) -> Result:

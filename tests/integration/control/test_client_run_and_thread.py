@@ -9,7 +9,8 @@ from nanny_ops.client import Client
 from nanny_ops.client import thread as thread_calls
 from nanny_ops.client.run import RunCalls
 from nanny_ops.errors import RunFailed
-from tests.conversation import (
+from tests.integration.control.conftest import Server
+from tests.support.conversation import (
     CHANGE,
     QUESTION,
     asker,
@@ -17,7 +18,6 @@ from tests.conversation import (
     plane,
     token_of,
 )
-from tests.integration.control.conftest import Server
 
 __all__ = ["asker", "plane"]
 

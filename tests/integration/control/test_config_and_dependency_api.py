@@ -9,7 +9,7 @@ from pydantic import SecretStr
 from nanny_ops import __version__
 from nanny_ops.control.admin import dependency
 from nanny_ops.errors import Unavailable
-from tests.served_app import (
+from tests.support.served_app import (
     PATIENCE,
     ServedApp,
     plane,

@@ -7,9 +7,20 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from nanny_ops.protocol.clock import now
-from tests.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, chromium, crawl, fits, open_console, violations
-from tests.console_site import HOSTILE, MARKUP, Reporter
 from tests.integration.control.conftest import PASSWORD, STRANGER, Server, email, enrol_by, make_server, sign_in
+from tests.support.console import (
+    PAGES,
+    PHONE,
+    SCREENSHOTS,
+    WIDE,
+    OpenConsole,
+    chromium,
+    crawl,
+    fits,
+    open_console,
+    violations,
+)
+from tests.support.console_site import HOSTILE, MARKUP, Reporter
 
 __all__ = ["chromium", "open_console"]
 pytestmark = pytest.mark.timeout(300)

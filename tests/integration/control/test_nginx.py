@@ -18,8 +18,8 @@ from websockets.sync.client import connect
 from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import PASSWORD, Server, email, make_server
-from tests.processes import TIME_LIMIT
-from tests.served_app import PATIENCE, send, until, wait_for
+from tests.support.processes import TIME_LIMIT
+from tests.support.served_app import PATIENCE, send, until, wait_for
 
 EXAMPLE = Path(__file__).parents[3] / "packaging/control/nginx.conf"
 #: Debian's nginx is in /usr/sbin, which is not on everybody's path.

@@ -17,8 +17,8 @@ from nanny_ops.protocol import signature
 from nanny_ops.protocol.clock import now, stamp
 from tests.fakes.release import archive
 from tests.integration.control.rights_site import DRY, OURS, PLAYBOOK, PRINTED, TEAM, Site
-from tests.routers import ROUTERS
-from tests.served_app import close_code, receive, serve_app
+from tests.support.routers import ROUTERS
+from tests.support.served_app import close_code, receive, serve_app
 
 ROOT = {"root"}
 ADMINS = ROOT | {"admin", "token:admin"}

@@ -3,7 +3,8 @@
 import httpx
 import pytest
 
-from tests.conversation import (
+from tests.integration.control.conftest import Server
+from tests.support.conversation import (
     GREETING,
     QUESTION,
     ask,
@@ -15,7 +16,6 @@ from tests.conversation import (
     plane,
     send,
 )
-from tests.integration.control.conftest import Server
 
 __all__ = ["asker", "plane"]
 

@@ -5,14 +5,14 @@ import uuid
 import httpx
 import pytest
 
-from tests.conversation import (
+from tests.integration.control.conftest import Server
+from tests.support.conversation import (
     QUESTION,
     asker,
     frames_of,
     holding,
     plane,
 )
-from tests.integration.control.conftest import Server
 
 __all__ = ["asker", "plane"]
 

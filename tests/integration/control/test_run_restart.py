@@ -13,7 +13,8 @@ from websockets.sync.client import ClientConnection, connect
 
 from nanny_ops.client import Client
 from nanny_ops.control.assistant.run import NUMBERS
-from tests.conversation import (
+from tests.integration.control.conftest import Server, client_of
+from tests.support.conversation import (
     GREETING,
     PATIENCE,
     Frames,
@@ -28,8 +29,7 @@ from tests.conversation import (
     send,
     token_of,
 )
-from tests.integration.control.conftest import Server, client_of
-from tests.served_app import close_code, until
+from tests.support.served_app import close_code, until
 from tests.unit.control.conftest import emptied
 
 pytestmark = pytest.mark.timeout(600)

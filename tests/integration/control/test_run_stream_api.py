@@ -11,7 +11,8 @@ from nanny_ops.control.app import make_keyring
 from nanny_ops.control.chat.api.run_stream import PAGE
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.sse import Reader
-from tests.conversation import (
+from tests.integration.control.conftest import Server, client_of
+from tests.support.conversation import (
     GREETING,
     QUESTION,
     asker,
@@ -23,7 +24,6 @@ from tests.conversation import (
     send,
     wait_for,
 )
-from tests.integration.control.conftest import Server, client_of
 
 __all__ = ["asker", "plane"]
 

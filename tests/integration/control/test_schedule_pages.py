@@ -9,8 +9,8 @@ from playwright.sync_api import expect
 
 from nanny_ops.control.app import open_database
 from nanny_ops.protocol.clock import now
-from tests.console import OpenConsole, check_page, chromium, open_console
 from tests.integration.control.conftest import make_server, sign_in
+from tests.support.console import OpenConsole, check_page, chromium, open_console
 from tests.unit.control import batch_site
 
 __all__ = ["chromium", "open_console"]

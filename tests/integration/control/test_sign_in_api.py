@@ -15,9 +15,9 @@ from nanny_ops.control.accounts import identity as account_identity
 from nanny_ops.control.accounts import oidc
 from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
-from tests.browser import chromium, tab
 from tests.fakes.identity_provider import CLIENT_ID, CLIENT_SECRET, serve_provider
-from tests.served_app import (
+from tests.support.browser import chromium, tab
+from tests.support.served_app import (
     FRONTEND,
     PATIENCE,
     ServedApp,

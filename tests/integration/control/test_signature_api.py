@@ -17,7 +17,7 @@ from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.signature import decode, key_message, script_message
 from tests.integration.control.conftest import Agent, Server
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 Enrol = Callable[..., Agent]
 

@@ -10,10 +10,10 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.browser import PATIENCE, chromium
-from tests.house.tree import ROOT
 from tests.integration.control.conftest import PASSWORD, email, make_server
 from tests.integration.control.test_nginx import PROGRAM, await_answer, configure, free_port
+from tests.support.browser import PATIENCE, chromium
+from tests.support.tree import ROOT
 
 __all__ = ["chromium"]
 BLOCKS = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)

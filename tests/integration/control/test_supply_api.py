@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.assistant.supply import app
 from nanny_ops.client.supply import PATH
-from tests.conversation import error_of, token_of
+from tests.support.conversation import error_of, token_of
 
 GPU = {
     "name": "H100",

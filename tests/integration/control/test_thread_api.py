@@ -5,7 +5,8 @@ import json
 import httpx
 import pytest
 
-from tests.conversation import (
+from tests.integration.control.conftest import Server
+from tests.support.conversation import (
     GREETING,
     QUESTION,
     ask,
@@ -15,7 +16,6 @@ from tests.conversation import (
     new_person,
     plane,
 )
-from tests.integration.control.conftest import Server
 
 __all__ = ["asker", "plane"]
 

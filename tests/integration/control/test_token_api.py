@@ -17,7 +17,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli.operator.accounts import token as token_commands
 from nanny_ops.errors import NotFound
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, client_of, sign_in
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 Enrol = Callable[..., Agent]
 

@@ -6,14 +6,14 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.conversation import (
+from tests.integration.control.conftest import Server, client_of
+from tests.support.conversation import (
     CHANGE,
     ask,
     asker,
     new_person,
     plane,
 )
-from tests.integration.control.conftest import Server, client_of
 
 __all__ = ["asker", "plane"]
 

@@ -17,7 +17,7 @@ import pytest
 from nanny_ops.client import Client
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import Event, Listener, deliver, eventually, order
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 Enrol = Callable[..., Agent]
 STEPS = [

@@ -14,8 +14,8 @@ from playwright.sync_api import Page
 from nanny_ops.control.assistant import supervisor as assistant_supervisor
 from nanny_ops.control.chat.api import socket_connection as socket_connection_api
 from nanny_ops.errors import RunFailed
-from tests.browser import chromium, tab
-from tests.served_app import (
+from tests.support.browser import chromium, tab
+from tests.support.served_app import (
     PATIENCE,
     Frame,
     ServedApp,

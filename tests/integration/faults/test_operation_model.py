@@ -41,7 +41,7 @@ from tests.fakes.virtual_time import VirtualLoop, play
 from tests.integration.faults.cluster import CLONE, NAMES, Member, Site, enrol
 from tests.integration.faults.schedules import after
 from tests.integration.faults.wire import Trouble
-from tests.memory_disk import in_memory
+from tests.support.memory_disk import in_memory
 
 EXAMPLES = int(os.environ.get("MODEL_EXAMPLES", "0"))
 #: Seconds after which what has not ended is stuck: the longest run that is ordered here, and the grace for a report.

@@ -32,7 +32,7 @@ from tests.fakes.virtual_time import VirtualClock, play
 from tests.integration.control.guide import METRICS
 from tests.integration.faults.plane import Plane
 from tests.integration.faults.wire import Network
-from tests.memory_disk import in_memory
+from tests.support.memory_disk import in_memory
 
 AGENTS = 500
 #: A day's readings, fewer than an agent makes so that the play stays short, and seconds between fresh ones.

@@ -52,8 +52,8 @@ from tests.integration.faults.procedure_machine import ProcedureMachine
 from tests.integration.faults.scene import Cast, Scene, enrol
 from tests.integration.faults.schedules import after
 from tests.integration.faults.wire import FAIR, Network, Trouble
-from tests.memory_disk import in_memory
-from tests.tiers import seeds
+from tests.support.memory_disk import in_memory
+from tests.support.tiers import seeds
 
 EXAMPLES = int(os.environ.get("MODEL_EXAMPLES", "0"))
 #: Orders of one play, what all plays together come to, and into how many tests they are split, for as many cores.

@@ -17,8 +17,8 @@ import structlog
 from tests.fakes.virtual_time import play
 from tests.integration.faults.scene import Cast, enrol, perform
 from tests.integration.faults.schedules import SCHEDULES, Schedule
-from tests.memory_disk import in_memory
-from tests.tiers import seeds
+from tests.support.memory_disk import in_memory
+from tests.support.tiers import seeds
 
 SEEDS = seeds(range(50), first=5)
 

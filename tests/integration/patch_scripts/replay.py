@@ -8,7 +8,7 @@ from typing import Any
 
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 OPTIONS = Path(__file__).parents[2] / "golden/packages/options"
 #: How each program refuses an option that it does not have: its exit code, and its words.

@@ -16,7 +16,7 @@ from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
 from nanny_ops.protocol.patch_report import Interrupted, LockHolder
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "apt"
 WHOLE = assembled("apt.sh")

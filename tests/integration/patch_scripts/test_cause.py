@@ -6,7 +6,7 @@ import pytest
 
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import FOLDER
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 RECORDED = Path(__file__).parents[2] / "golden/packages/causes"
 SHELLS = [["busybox", "ash"], ["dash"], ["bash"]]

@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import assembled, scripts
 from nanny_ops.patch_scripts.distribution import SERVED, script_for
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 RECORDED = json.loads((Path(__file__).parents[2] / "recorded/os-release.json").read_text())
 #: What a script needs to find before it reads on; none of them tells anything, so each script ends soon after.

@@ -10,7 +10,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.script_run import evaluate
 from nanny_ops.patch_scripts.assembled import FOLDER
 from nanny_ops.protocol.operation import Outcome
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 #: KiB or inodes that are free, by folder and option.
 DF = """#!/bin/sh

@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.integration.patch_scripts.replay import refusing, told
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 #: One package has an update. The first upgrade ends with the code in $HOME/code, after what is in $HOME/said.
 ZYPPER = r"""#!/bin/sh

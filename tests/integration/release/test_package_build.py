@@ -10,8 +10,8 @@ import pytest
 
 from release.package import build
 from release.wheel import PYTHONS, architecture
-from tests.built import EPOCH
-from tests.processes import TIME_LIMIT
+from tests.support.built import EPOCH
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.skipif(shutil.which("dpkg-deb") is None, reason="Debian packages are made by dpkg-deb.")
 #: Where a package of this kind may put files.

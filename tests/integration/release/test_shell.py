@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.machine.run import run
 from release.package import SCRIPTS
 from release.wheelhouse import PACKAGING
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 FILES = [
     *(PACKAGING / "debian" / script for script in SCRIPTS),

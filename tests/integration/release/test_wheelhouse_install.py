@@ -17,8 +17,8 @@ from release.collection import PLACE
 from release.product import AGENT
 from release.wheel import MACHINES, PYTHONS, architecture
 from release.wheelhouse import build
-from tests.built import EPOCH
-from tests.processes import TIME_LIMIT
+from tests.support.built import EPOCH
+from tests.support.processes import TIME_LIMIT
 
 MINE = f"{sys.version_info.major}.{sys.version_info.minor}"
 pytestmark = [

@@ -12,8 +12,8 @@ from nanny_ops.agent.machine_client import InProcessClient, SplitClient
 from nanny_ops.errors import DiskFull, MachineError
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import CancelJob, DeleteJob, GetJob, JobPhase, JobState, ReadMetrics
-from tests.processes import TIME_LIMIT
-from tests.steps import step
+from tests.support.processes import TIME_LIMIT
+from tests.support.steps import step
 
 
 def test_a_verb_is_carried_out_in_a_thread_with_the_jobs_directory(tmp_path: Path) -> None:

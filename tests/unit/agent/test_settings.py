@@ -6,7 +6,7 @@ import pytest
 
 from nanny_ops.agent.settings import SETTINGS, Settings, enrollment_token, is_loopback, load, static_token, suggest
 from nanny_ops.errors import SettingsError
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 URL = {"NANNYAPI_URL": "https://nanny.example"}
 NOWHERE = Path("/nonexistent/agent.toml")

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 ROLE = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/agent/vars/main.yml"
 TASKS = ROOT / "playbooks/tasks/agent_token.yml"

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS, Call
 
-from tests.house import api_reference
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
+from tools import api_reference
 
 PLUGINS = ROOT / "ansible" / "collections" / "ansible_collections" / "nanny" / "ops" / "plugins"
 #: What may be sent and is not offered, with the reason.

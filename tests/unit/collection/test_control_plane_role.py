@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from nanny_ops.control.settings import SETTINGS, Setting
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.collection.test_agent_role import evaluated
 
 SPECS = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/control_plane/meta/argument_specs.yml"

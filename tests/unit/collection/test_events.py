@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 SOURCE = ROOT / "ansible/collections/ansible_collections/nanny/ops/extensions/eda/plugins/event_source/events.py"
 

@@ -12,7 +12,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.text import readable
 from nanny_ops.agent import client
 from nanny_ops.cli.operator.support import trusted_ca
 from tests.fakes.strict_python import be_strict
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 from tests.unit.collection.test_events import source
 
 __all__ = ["source"]

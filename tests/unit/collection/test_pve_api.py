@@ -14,8 +14,8 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.certificate import Authority
 from tests.fakes.strict_python import be_strict
-from tests.house.tree import ROOT
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
+from tests.support.tree import ROOT
 
 ROLES = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles"
 PASSWORD = "correct horse"

@@ -2,7 +2,7 @@
 
 import re
 
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
 

@@ -16,7 +16,7 @@ from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.package_list import parse
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.redaction import masked
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 GOLDEN = sorted((ROOT / "tests/golden/packages").glob("*/*.json"))
 SYSTEMS = json.loads((ROOT / "tests/recorded/os-release.json").read_text())

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from nanny_ops.control.events.fleet_events import KINDS
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
 RULEBOOKS = sorted((COLLECTION / "extensions/eda/rulebooks").glob("*.yml"))

@@ -7,7 +7,7 @@ import pytest
 from nanny_ops.control.settings import SETTINGS, Settings
 from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import SettingsError
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 def test_flags_beat_the_environment_which_beats_the_file(tmp_path: Path) -> None:

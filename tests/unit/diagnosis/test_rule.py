@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.diagnosis.rule import load_rules
 from nanny_ops.errors import SettingsError
 from tests.diagnosis_faults.replay import replay
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 EXAMPLE = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/diagnosis-rules.md").read_text(), re.DOTALL)[0]
 MISTAKES = [

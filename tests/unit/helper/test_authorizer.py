@@ -18,7 +18,7 @@ from nanny_ops.machine.verbs import KeySignature, ScriptJob, SignatureCheck, Ver
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.signature import encode
-from tests.steps import CONTAINER, step
+from tests.support.steps import CONTAINER, step
 
 SCRIPT = b"#!/bin/sh\n# nanny-ops: dry-run\n"
 KEYS = [encode(bytes([number]) * 32) for number in (1, 2, 3)]

@@ -18,7 +18,7 @@ from nanny_ops.machine.verbs import (
     ScriptJob,
     StartJob,
 )
-from tests.steps import step
+from tests.support.steps import step
 
 JOB = ScriptJob(job_id="a", vmid=None, script=b"", sha256="", argv=[], timeout_seconds=1, dry_run=True, output_cap=1)
 VERBS = [

@@ -6,7 +6,7 @@ import pytest
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.helper import settings
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 def write(folder: Path, text: str) -> Path:

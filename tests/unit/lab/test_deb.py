@@ -7,7 +7,7 @@ import pytest
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.deb import Deb, build
 from nanny_ops.machine.run import run
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 DEB = Deb(
     "nanny-x",

@@ -12,7 +12,7 @@ import pytest
 from nanny_ops.lab import demo_guest
 from nanny_ops.lab.simulated import SimulatedGuest
 from nanny_ops.machine.run import ProcessResult, run
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 #: What needs the lab's process is compared in tests/integration/conformance.

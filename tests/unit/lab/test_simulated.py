@@ -13,7 +13,7 @@ from nanny_ops.lab import demo_guest
 from nanny_ops.lab.simulated import Package, SimulatedGuest
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 

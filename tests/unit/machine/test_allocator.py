@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 PROGRAM = """
 import sys, threading

@@ -7,7 +7,7 @@ import pytest
 import trustme
 
 from nanny_ops.machine.ca_file import make_context
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 @pytest.mark.parametrize("save", [*SAVES, "der"])

@@ -5,7 +5,7 @@ import os
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.machine.command_batch import Batch, batches
 from nanny_ops.machine.run import run
-from tests.steps import NODE
+from tests.support.steps import NODE
 
 
 def test_arguments_and_output_pass_unchanged() -> None:

@@ -3,7 +3,7 @@
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.machine.command_policy import refusal
 from nanny_ops.machine.policy import Policy
-from tests.steps import CONTAINER, NODE
+from tests.support.steps import CONTAINER, NODE
 
 
 def test_an_alias_allows_one_use_and_a_filter_needs_no_entry() -> None:

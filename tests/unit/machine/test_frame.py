@@ -46,7 +46,7 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.policy import PolicyReport
 from nanny_ops.protocol.prune import Doomed, Removal
 from nanny_ops.protocol.signature import Endorsement, SigningKey
-from tests.steps import CONTAINER, step
+from tests.support.steps import CONTAINER, step
 
 SCRIPT = b"#!/bin/sh\n\xff\0"
 JOB = ScriptJob(

@@ -5,7 +5,7 @@ from dataclasses import replace
 from nanny_ops.machine.inspection import MAX_COMMANDS, run_step
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.diagnosis import DiagnosticStep, TraceRequest
-from tests.steps import CONTAINER, VM, step
+from tests.support.steps import CONTAINER, VM, step
 
 
 def frozen(argv: list[str], **_: object) -> ProcessResult:

@@ -12,7 +12,7 @@ from nanny_ops.machine.plan import HookScript, Plan
 from nanny_ops.machine.run import run
 from nanny_ops.machine.verbs import ScriptJob
 from nanny_ops.protocol.operation import Outcome
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 BODY = b"#!/bin/sh\n"
 SUM = hashlib.sha256(BODY).hexdigest()

@@ -24,8 +24,8 @@ from nanny_ops.machine.target import folder
 from nanny_ops.machine.verbs import JobPhase, JobResult, ScriptJob
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.probe import Probe
-from tests.job_contract import supervisors
-from tests.processes import TIME_LIMIT
+from tests.support.job_contract import supervisors
+from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.fake_pct import FakePct
 
 pytestmark = pytest.mark.process

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.mark.parametrize("module", ["nanny_ops.agent.client", "nanny_ops.client"])

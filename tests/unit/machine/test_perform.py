@@ -28,8 +28,8 @@ from nanny_ops.machine.verbs import (
     VerifySignature,
 )
 from nanny_ops.protocol.inventory import UNNAMED
-from tests.processes import TIME_LIMIT
-from tests.steps import step
+from tests.support.processes import TIME_LIMIT
+from tests.support.steps import step
 
 pytestmark = pytest.mark.process
 SCRIPT = b"#!/bin/sh\necho '[]'\n"

@@ -1,7 +1,7 @@
 """A step in a process of its own."""
 
 from nanny_ops.machine.perform_step import perform_step
-from tests.steps import step
+from tests.support.steps import step
 
 
 def test_results_keep_the_order_and_the_policy_applies() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.machine.policy import OFFLINE, Policy, find, load, report
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 AB = "ab" * 32
 

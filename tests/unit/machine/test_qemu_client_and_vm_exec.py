@@ -15,7 +15,7 @@ from nanny_ops.machine.run import run
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 

@@ -11,7 +11,7 @@ import pytest
 from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.run import _Child, run, run_to_files, session_members
 from nanny_ops.protocol.progress import TRUNCATION_MARK
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 

@@ -5,7 +5,7 @@ import pytest
 from nanny_ops.errors import VerbRefused
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.scope_exec import ScopeExec
-from tests.steps import VM
+from tests.support.steps import VM
 
 
 def vm(code: int, stdout: bytes = b"", stderr: bytes = b"") -> ScopeExec:

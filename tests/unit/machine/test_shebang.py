@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from nanny_ops.machine.run import run
 from nanny_ops.machine.shebang import Interpreter, parse
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.mark.parametrize(

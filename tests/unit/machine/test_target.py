@@ -11,7 +11,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.shebang import parse
 from nanny_ops.machine.target import PCT_TIMEOUT, Call, Host, Lxc, choose, folder
 from nanny_ops.protocol.operation import Outcome
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.fake_pct import FakePct
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "pct"

@@ -9,7 +9,7 @@ from nanny_ops.machine import trial
 from nanny_ops.machine.update_verbs import SwitchUpdate, UpdatePhase
 from nanny_ops.machine.versions import Versions
 from tests.fakes.versions import make_prefix, make_version
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 ORDER = SwitchUpdate(order_id="update-1", claim="c", sha256="0" * 64)
 

@@ -9,7 +9,7 @@ from nanny_ops.errors import SettingsError, SpoolError, TrustedKeysBroken
 from nanny_ops.machine.pinned_keys import PinnedKeys
 from nanny_ops.machine.trusted_keys import TrustedKey, read_local
 from nanny_ops.protocol.signature import encode, key_id
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 def key(number: int, **values: object) -> TrustedKey:

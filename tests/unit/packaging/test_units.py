@@ -11,8 +11,8 @@ import pytest
 from nanny_ops.control.settings_loader import CREDENTIALS
 from nanny_ops.helper.settings import SETTINGS as HELPER_SETTINGS
 from nanny_ops.machine.run import run
-from tests.house.tree import ROOT
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
+from tests.support.tree import ROOT
 
 UNITS = ROOT / "packaging/systemd"
 CONTROL = ROOT / "packaging/control/systemd"

@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import FOLDER
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 #: Debian's is mawk; a minimal system has busybox's, an administrator may have installed gawk.
 AWKS = [name for name in ("mawk", "gawk", "busybox") if shutil.which(name)]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.patch_scripts.apt_parts import awk, call
 
 __all__ = ["awk"]

@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.patch_scripts.apt_parts import awk, call
 
 __all__ = ["awk"]

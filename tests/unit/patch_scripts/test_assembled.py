@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts import assembled as module
 from nanny_ops.patch_scripts.assembled import FOLDER, LINE, assembled, scripts
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.mark.parametrize("script", scripts())

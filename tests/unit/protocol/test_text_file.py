@@ -8,7 +8,7 @@ import trustme
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol import text_file
 from nanny_ops.protocol.text_file import decode_ical
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 @pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "utf-16", "utf-16-be", "utf-32", "old mac"])

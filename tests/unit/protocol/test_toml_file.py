@@ -3,7 +3,7 @@
 import pytest
 
 from nanny_ops.protocol import toml_file
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 KNOWN = ("url", "log_level")
 TEXT = 'url = "https://nanny.example"\nlog_level = "info"\n'

@@ -11,7 +11,7 @@ from release.package import COMMANDS, NOT_FOR_AGENTS, PLACES, SCRIPTS, UNITS, de
 from release.product import FOLDERS
 from release.source import ROOT
 from release.wheelhouse import PACKAGING
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 SERVICE = (PACKAGING / "systemd/nanny-agent.service").read_text()
 

@@ -9,7 +9,7 @@ from nanny_ops.cli.node.diagnose import investigate
 from nanny_ops.diagnosis.rule import load_rules
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.diagnosis import StepResults
-from tests.steps import NODE
+from tests.support.steps import NODE
 
 
 def test_bad_input_is_refused() -> None:

@@ -14,7 +14,7 @@ import typer.main
 import nanny_ops
 from nanny_ops.cli.operator.main import ALIASES, NOUNS, advice, app, main
 from nanny_ops.errors import LoginFailed, NotFound, Unauthorized, Unreachable
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 Failure = Callable[..., tuple[Any, str]]
 PROGRAM = Path(sys.executable).parent / "nanny-ops"

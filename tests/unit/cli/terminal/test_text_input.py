@@ -8,8 +8,8 @@ import pytest
 
 from nanny_ops.cli.terminal import text_input
 from nanny_ops.errors import SettingsError
-from tests.processes import TIME_LIMIT
-from tests.saved_file import SAVES
+from tests.support.processes import TIME_LIMIT
+from tests.support.saved_file import SAVES
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHyFIAuP3xYd8XrnNzGg6kBNy0qb5Yp0gMxw3WzZkC2v"
 TWO_LINES = "from nanny_ops.cli.terminal.text_input import next_line; print(ascii([next_line(), next_line()]))"

@@ -12,7 +12,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NotConfigured
 from nanny_ops.protocol.team import TeamKey
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 UNSET = Settings()
 

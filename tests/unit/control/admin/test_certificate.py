@@ -16,7 +16,7 @@ from nanny_ops.control.admin.certificate import (
     names_of,
 )
 from nanny_ops.errors import SettingsError, ValidationFailed
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 NOW = datetime.now(UTC)
 NAMES = ("ops.example.com", "192.0.2.7", "2001:db8::7")

@@ -16,7 +16,7 @@ from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.assistant import ToolCall
 from nanny_ops.protocol.window import WindowRequest
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.control.assistant.site import Site
 
 Meaning = tuple[str, dict[str, Any]]

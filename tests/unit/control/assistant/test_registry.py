@@ -5,7 +5,7 @@ import pytest
 
 from nanny_ops.control.assistant import registry
 from nanny_ops.errors import NotFound
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.control.assistant.site import Site
 
 REQUIRED = {"packages": ["openssl"], "setting": "lock", "text": "disk", "issue": "It is slow."}

@@ -6,7 +6,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console import mention
-from tests.console_site import Reporter
+from tests.support.console_site import Reporter
 from tests.unit.control.console_fixtures import place_patch, sign_in_as
 
 

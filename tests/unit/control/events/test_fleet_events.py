@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.control.fleet.site import Site
 
 

@@ -1,6 +1,6 @@
 """The OpenAPI document tells how every refusal looks."""
 
-from tests.house import api_reference
+from tools import api_reference
 
 
 def test_the_document_names_security_and_refusals() -> None:

@@ -10,7 +10,7 @@ from nanny_ops.control.app import SECTIONS
 from nanny_ops.control.console.router import PAGES
 from nanny_ops.control.http import ROUTERS
 from nanny_ops.control.http.router_loader import RouterLoader, section_of
-from tests.house.tree import PACKAGE
+from tests.support.tree import PACKAGE
 
 
 def paths(routes) -> list[str]:

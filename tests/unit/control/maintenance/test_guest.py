@@ -27,7 +27,7 @@ from nanny_ops.protocol.drain import DrainResult, DrainSpec
 from nanny_ops.protocol.maintenance import Maintenance
 from tests.fakes.simulated_fleet import Job
 from tests.fakes.simulated_pve import HOOK, NODES, SimulatedPve
-from tests.tiers import seeds
+from tests.support.tiers import seeds
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.sqlite_store import NOW, with_store

@@ -8,8 +8,8 @@ import yaml
 from nanny_ops.control.playbooks import catalogue as catalogue_module
 from nanny_ops.control.playbooks.catalogue import Catalogue, require_ansible, shipped_collections, shipped_directory
 from nanny_ops.errors import Conflict, NotConfigured, NotFound, ValidationFailed
-from tests.house.tree import ROOT
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
+from tests.support.tree import ROOT
 
 
 @pytest.fixture

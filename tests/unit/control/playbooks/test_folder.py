@@ -9,8 +9,8 @@ import pytest
 
 from nanny_ops.control.playbooks.folder import Folder, Folders, Order, RunResult, write_plain_copies
 from nanny_ops.protocol.playbook_run import RunOutcome
-from tests.processes import TIME_LIMIT
-from tests.saved_file import SAVES
+from tests.support.processes import TIME_LIMIT
+from tests.support.saved_file import SAVES
 
 ORDER = Order(run_id="run-1", playbook="/x/facts.yml", check=True, timeout=60, memory=512, forks=2)
 

@@ -12,7 +12,7 @@ from nanny_ops.control.playbooks import runner
 from nanny_ops.control.playbooks.folder import Order
 from nanny_ops.control.playbooks.runner_events import RunRecorder
 from nanny_ops.protocol.playbook_run import RunOutcome
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 ORDER = Order(
     run_id="run-1", playbook="/x/facts.yml", check=True, timeout=60, memory=512, forks=2, ssh_key_file="/etc/key"

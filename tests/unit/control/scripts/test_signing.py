@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.scripts.signing import FILE, is_genuine, load_signer
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.signature import decode, key_id
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 
 def test_the_key_is_made_once_and_is_nobody_elses(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import parse_stamp
-from tests.tiers import is_full
+from tests.support.tiers import is_full
 from tests.unit.control.schedules.site import checked, window_request
 
 FULL = is_full()

@@ -11,7 +11,7 @@ from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.control.windows.store import START, Calendar
 from nanny_ops.control.windows.warning import find
 from nanny_ops.protocol.clock import micros
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 from tests.unit.control.conftest import NOW
 from tests.unit.control.schedules.site import HOUR, checked, starts, window_request
 

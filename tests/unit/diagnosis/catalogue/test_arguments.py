@@ -1,7 +1,7 @@
 """Arguments are rewritten so that each program reads them as the catalogue did."""
 
 from nanny_ops.diagnosis.catalogue import parse
-from tests.steps import NODE
+from tests.support.steps import NODE
 
 
 def test_canonical_arguments() -> None:

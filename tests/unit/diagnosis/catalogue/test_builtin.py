@@ -2,7 +2,7 @@
 
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.diagnosis.catalogue.builtin import expand
-from tests.steps import NODE
+from tests.support.steps import NODE
 
 
 def test_a_database_name_is_an_argument_and_the_session_is_read_only() -> None:

@@ -7,8 +7,8 @@ from dataclasses import fields
 from nanny_ops.diagnosis.catalogue import summary
 from nanny_ops.diagnosis.catalogue.entry import Entry, entries
 from nanny_ops.diagnosis.catalogue.value_types import TYPES
-from tests.house import catalogue_table
-from tests.house.tree import PACKAGE
+from tests.support.tree import PACKAGE
+from tools import catalogue_table
 
 
 def test_entries_have_known_keys_types_and_options() -> None:

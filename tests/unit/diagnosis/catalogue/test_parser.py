@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.errors import CommandRefused
 from nanny_ops.protocol.diagnosis import Scope
-from tests.steps import CONTAINER, NODE, VM
+from tests.support.steps import CONTAINER, NODE, VM
 
 HARMLESS, INDEPENDENT, HARMFUL = (
     Path(__file__).with_name(name).read_text().splitlines()[1:]

@@ -4,7 +4,7 @@ import pytest
 
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.errors import CommandRefused
-from tests.steps import NODE
+from tests.support.steps import NODE
 
 
 def test_a_secret_can_be_listed_but_not_read() -> None:

@@ -2,7 +2,7 @@
 
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.diagnosis.catalogue.peers import read_peers
-from tests.steps import NODE
+from tests.support.steps import NODE
 
 CONFIGURATION = """nameserver 192.0.2.53
 search corp.example

@@ -2,8 +2,8 @@
 
 from nanny_ops.diagnosis.catalogue import parse
 from nanny_ops.machine.run import run
-from tests.processes import TIME_LIMIT
-from tests.steps import NODE
+from tests.support.processes import TIME_LIMIT
+from tests.support.steps import NODE
 
 
 def test_bash_reads_the_canonical_line_as_the_same_words() -> None:

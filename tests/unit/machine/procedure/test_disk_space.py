@@ -12,7 +12,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.target import Lxc
 from nanny_ops.protocol.operation import Outcome
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.procedure.stage import Play, ended
 
 BLOCKS = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/a 8154588 2100000 5618776 28% /\n"

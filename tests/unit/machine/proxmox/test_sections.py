@@ -8,7 +8,7 @@ from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.proxmox import sections
 from nanny_ops.machine.proxmox.sections import Subject
 from tests.fakes.proxmox import Recorded, refused
-from tests.house.tree import ROOT
+from tests.support.tree import ROOT
 
 EVERY = (*sections.NODE, *sections.SHARED, *sections.GUEST, *sections.CLUSTER, sections.UNCOVERED, sections.VOTES)
 

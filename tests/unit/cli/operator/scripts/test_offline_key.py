@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.scripts.offline_key import load, make, read_public
 from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.signature import decode, key_id
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 
 def never() -> str:

@@ -21,7 +21,7 @@ from nanny_ops.cli.operator.server.serve import (
 from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.9.9.9", "::1", "localhost"])

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 

@@ -10,7 +10,7 @@ from fastapi import FastAPI
 from nanny_ops.cli.operator.server.serve import load_tls, pem_path, uvicorn_config
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
-from tests.saved_file import SAVES
+from tests.support.saved_file import SAVES
 
 
 @pytest.fixture

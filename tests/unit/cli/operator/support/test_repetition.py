@@ -14,7 +14,7 @@ from nanny_ops.cli.operator.playbooks import playbook
 from nanny_ops.cli.operator.rollouts.rollout_terms import parse_ring
 from nanny_ops.errors import SettingsError
 from nanny_ops.helper import app as helper
-from tests.house.command_reference import agent_commands, commands
+from tools.command_reference import agent_commands, commands
 
 PROGRAM = typer.main.get_command(operator.app)
 COMMANDS = {"nanny-ops": PROGRAM, **dict(commands(PROGRAM, "nanny-ops"))}

@@ -9,7 +9,7 @@ import pytest
 
 from nanny_ops.cli.operator.support.shell import install, script
 from nanny_ops.errors import SettingsError
-from tests.processes import TIME_LIMIT
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.process
 PROGRAM = Path(sys.executable).parent / "nanny-ops"

@@ -12,7 +12,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.feature import ANNOUNCED, QUESTIONS
 from nanny_ops.protocol.policy import JobToken, PolicyReport
-from tests.console_site import Reporter
+from tests.support.console_site import Reporter
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.console_fixtures import place_patch, sign_in_as
 

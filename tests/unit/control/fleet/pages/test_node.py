@@ -6,7 +6,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.console.view import TEMPLATES
-from tests.console_site import Reporter
+from tests.support.console_site import Reporter
 from tests.unit.control.console_fixtures import sign_in_as
 
 

@@ -12,7 +12,7 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.orders.api.order import PLACEABLE, strict
 from nanny_ops.protocol.operation import AnyKind
 from nanny_ops.protocol.reboot import RebootRequest
-from tests.routers import ROUTERS
+from tests.support.routers import ROUTERS
 from tests.unit.control.app_fixtures import Command
 from tests.unit.control.playbooks.test_runs import OK, end, place
 

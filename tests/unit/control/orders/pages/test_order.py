@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.console_site import Reporter
+from tests.support.console_site import Reporter
 from tests.unit.control.console_fixtures import place_patch, submit
 
 

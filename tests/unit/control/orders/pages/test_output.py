@@ -3,7 +3,7 @@
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.orders.pages.output import TAIL, to_plain_text
-from tests.console_site import Reporter
+from tests.support.console_site import Reporter
 from tests.unit.control.console_fixtures import place_patch, sign_in_as
 
 

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from fastapi.testclient import TestClient
 
-from tests.console_site import Reporter
+from tests.support.console_site import Reporter
 from tests.unit.control.console_fixtures import place_patch, sign_in_as
 
 

@@ -1,0 +1,11 @@
+"""Benchmarks are not run by the tests, so a rename in the product could break one unnoticed."""
+
+from importlib import import_module
+
+from tests.support.tree import ROOT
+
+
+def test_every_benchmark_can_be_imported() -> None:
+    names = [path.stem for path in (ROOT / "benchmarks").glob("[!_]*.py")]
+    assert len(names) > 20
+    assert all(callable(import_module(f"benchmarks.{name}").main) for name in names)

@@ -1,0 +1,77 @@
+"""The house keeps its shape: short modules and functions, names that say something, docstrings."""
+
+import ast
+import statistics
+
+from tests.support.tree import PACKAGE, ROOT, Module, module_at, modules, tracked_files
+
+LONGEST_MODULE = 400
+LONGEST_FUNCTION = 60
+#: Lines that 95 of 100 functions keep to.
+USUAL_FUNCTION = 40
+#: Names that say nothing about what is inside.
+EMPTY_NAMES = frozenset({"utils", "util", "helpers", "manager", "managers", "common", "misc"})
+
+MODULES = modules()
+
+
+def test_no_module_is_too_long() -> None:
+    long = {m.name: lines for m in MODULES if (lines := len(m.text.splitlines())) > LONGEST_MODULE}
+    assert not long, f"find the noun that wants its own file: {long}"
+
+
+def test_exception_variables_are_named_error() -> None:
+    paths = [path for path in tracked_files() if path.suffix == ".py" and not path.is_relative_to(ROOT / "tests")]
+    found = [
+        f"{path.relative_to(ROOT)}:{node.lineno} {node.name}"
+        for path in paths
+        if "except" in module_at(path).text
+        for node in module_at(path).statements
+        if isinstance(node, ast.ExceptHandler) and node.name and node.name.rpartition("_")[2] != "error"
+    ]
+    assert not found, "name it error, or <what>_error where that name is taken"
+
+
+def test_functions_are_short() -> None:
+    lengths = {f"{m.name}:{f.lineno} {f.name}": _lines(f) for m in MODULES for f in m.functions()}
+    long = {name: lines for name, lines in lengths.items() if lines > LONGEST_FUNCTION}
+    assert not long
+    if len(lengths) >= 100:
+        assert statistics.quantiles(lengths.values(), n=20)[-1] <= USUAL_FUNCTION
+
+
+def _lines(function: ast.FunctionDef | ast.AsyncFunctionDef) -> int:
+    return (function.end_lineno or function.lineno) - function.lineno + 1
+
+
+def test_names_say_something() -> None:
+    empty = [m.name for m in MODULES if EMPTY_NAMES & set(m.name.split("."))]
+    assert not empty
+
+
+def test_everything_public_says_what_it_is() -> None:
+    definitions = [pair for module in MODULES for pair in [(module.name, module.tree), *module.public()]]
+    assert not [name for name, node in definitions if not ast.get_docstring(node)], "no docstring"
+
+
+def test_no_package_hides_ansible() -> None:
+    # What ansible-test leaves in tests/output are environments of its own, which nobody imports.
+    found = [path for path in (ROOT / "ansible").rglob("__init__.py") if "output" not in path.parts]
+    assert not found, "an __init__.py there would hide the real package"
+
+
+def test_the_package_says_that_it_is_typed() -> None:
+    assert (PACKAGE / "py.typed").exists()
+
+
+def test_the_top_level_is_as_agreed() -> None:
+    agreed = {"nanny_ops", "ansible", "playbooks", "tests", "molecule", "docs", "benchmarks", "requirements"}
+    agreed |= {"packaging", "release"}
+    found = {path.name for path in ROOT.iterdir() if path.is_dir() and not path.name.startswith(".")}
+    assert found - agreed - {"build", "dist", "__pycache__"} == set()
+
+
+def test_a_silent_function_would_be_found() -> None:
+    module = Module(PACKAGE / "loud.py")
+    module.__dict__["tree"] = ast.parse("class Loud:\n    'Say.'\n    def silent(self): ...\n    def _own(self): ...\n")
+    assert [name for name, node in module.public() if not ast.get_docstring(node)] == ["nanny_ops.loud.Loud.silent"]

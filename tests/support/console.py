@@ -1,0 +1,126 @@
+"""The console in Chromium: ``from tests.support.console import chromium, open_console``."""
+
+import base64
+import contextlib
+import html
+import re
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Browser, Page
+
+from nanny_ops.control.console.router import router
+from tests.integration.control.conftest import PASSWORD
+from tests.support.browser import PATIENCE, chromium
+from tests.support.tiers import is_full
+
+__all__ = ["chromium"]
+
+OpenConsole = Callable[..., Page]
+WIDE, PHONE = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
+SCREENSHOTS = Path(__file__).parents[2] / ".cache" / "screenshots"
+RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
+#: Rules whose result depends on colors, on sizes, or on what only a phone shows.
+LAYOUT_RULES = [
+    "color-contrast", "link-in-text-block", "target-size", "scrollable-region-focusable", "button-name", "link-name",
+]  # fmt: skip
+NO_PAGE = r"\.(csv|json)$|/(live|static/.*|sign-in|{path:path})$"
+#: Addresses of pages, and those that :func:`check_page` has seen in this process.
+PAGES = [route for route in router.routes if "GET" in route.methods and not re.search(NO_PAGE, route.path)]
+CHECKED: set[str] = set()
+
+
+def sign_in(page: Page, email: str, password: str) -> None:
+    """Fill in the sign-in page."""
+    page.get_by_label("E-mail").fill(email)
+    page.get_by_label("Password").fill(password)
+    with page.expect_navigation():
+        page.get_by_role("button", name="Sign in").click()
+
+
+@pytest.fixture
+def open_console(chromium: Browser) -> Iterator[OpenConsole]:
+    """Return ``open_console(url, email)``: a tab that confirms each question; an empty address does not sign in.
+
+    An error of a script, a violation of the CSP or a status 500 fails the test.
+    """
+    problems: list[str] = []
+
+    def open_tab(url: str, email: str = "admin@example.com", password: str = PASSWORD, **options: Any) -> Page:
+        context = stack.enter_context(chromium.new_context(base_url=url, viewport=WIDE, **options))
+        context.set_default_timeout(PATIENCE)
+        context.on("weberror", lambda event: problems.append(str(event.error)))
+        context.on("console", lambda line: "Content Security Policy" in line.text and problems.append(line.text))
+        context.on("response", lambda response: response.status == 500 and problems.append(f"500 {response.url}"))
+        context.on("dialog", lambda dialog: dialog.accept())
+        if email:
+            form = {"email": email, "password": password}
+            assert context.request.post("/console/sign-in", form=form, max_redirects=0).status == 303
+        return context.new_page()
+
+    with contextlib.ExitStack() as stack:
+        yield open_tab
+    assert not problems
+
+
+def fits(page: Page) -> bool:
+    """Return whether a page needs no horizontal scrolling."""
+    return page.evaluate("() => document.documentElement.scrollWidth <= innerWidth")
+
+
+def check_page(page: Page, name: str) -> None:
+    """Check the width, and run axe, in each color scheme and each width; ``./run test full`` saves screenshots."""
+    found = []
+    CHECKED.add(route_of(page.url))
+    for size, scheme in (("phone", "light"), ("phone", "dark"), ("wide", "dark"), ("wide", "light")):
+        page.set_viewport_size(WIDE if size == "wide" else PHONE)
+        page.emulate_media(color_scheme=scheme)
+        if is_full():
+            _save_screenshot(page, SCREENSHOTS / f"{name}-{size}-{scheme}.png")
+        found += [] if fits(page) else [f"{size}: the page is wider than the screen"]
+        if (size, scheme) in {("phone", "dark"), ("wide", "light")}:
+            found += [f"{size}, {scheme}: {violation}" for violation in violations(page, size == "phone")]
+    assert not found, "\n".join([name, *found])
+
+
+def _save_screenshot(page: Page, file: Path) -> None:
+    session = page.context.new_cdp_session(page)
+    file.parent.mkdir(parents=True, exist_ok=True)
+    area = session.send("Page.getLayoutMetrics")["cssContentSize"]
+    area |= {"height": min(area["height"], 2000), "scale": 1}
+    options = {"clip": area, "captureBeyondViewport": True, "optimizeForSpeed": True}
+    taken = session.send("Page.captureScreenshot", options)
+    file.write_bytes(base64.b64decode(taken["data"]))
+
+
+def violations(page: Page, layout_only: bool = False) -> list[str]:
+    """Return what axe finds."""
+    if not page.evaluate("() => 'axe' in window"):
+        session = page.context.new_cdp_session(page)  # unlike with page.evaluate, V8 reuses the compiled script
+        session.send("Runtime.evaluate", {"expression": Axe().axe_script})
+        session.detach()
+    options = {"runOnly": LAYOUT_RULES if layout_only else RULES, "resultTypes": ["violations"], "preload": False}
+    found = page.evaluate("async (options) => (await axe.run(options)).violations", options)
+    return [f"{rule['id']}: {node['html']} {node['failureSummary']}" for rule in found for node in rule["nodes"][:2]]
+
+
+def route_of(url: str) -> str:
+    """Return the pattern of a page's address; empty for anything else."""
+    return next((route.path for route in PAGES if route.path_regex.match(urlsplit(url).path)), "")
+
+
+def crawl(page: Page) -> dict[str, str]:
+    """Follow links from the overview without running a script; return the first address of each pattern."""
+    found, waiting = {"/console": "/console"}, ["/console"]
+    while waiting:
+        answer = page.request.get(path := waiting.pop(0))
+        assert answer.ok, path
+        for link in map(html.unescape, re.findall(r'href="(/[^"]*)"', answer.text())):
+            if (route := route_of(link)) and route not in found:
+                found[route] = link
+                waiting.append(link)
+    return found

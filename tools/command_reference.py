@@ -1,0 +1,92 @@
+"""Write docs/commands.md from the programs: every command with its arguments and options."""
+
+import argparse
+import sys
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import click
+import typer.main
+
+from nanny_ops.agent import settings
+from nanny_ops.cli.node import main as node
+from nanny_ops.cli.operator import main as operator
+from nanny_ops.cli.operator.support.command_group import HELP_ALL, entry
+from nanny_ops.helper import app as helper
+from tools import ROOT, generated_page
+from tools.generated_page import cell
+
+FILE = ROOT / "docs" / "commands.md"
+HEAD = """# Commands and options
+
+Written by `./run docs` from the programs; `--help` behind any command shows the same. See also
+[signing in and output formats](cli.md), and [exit codes](cli.md#exit-codes).
+
+`--json`, `--wide` and `--limit` work in every list and are left out of these tables.
+"""
+#: Options of nearly every command, which the head explains.
+COMMON = {"--help", HELP_ALL, "--json", "--wide", "--limit"}
+
+#: How the help of an option of the agent ends that is a setting, which docs/settings.md explains.
+SETTING = tuple(f"({one.env})" for one in settings.SETTINGS)
+
+
+def commands(command: Any, path: str) -> Iterator[tuple[str, Any]]:
+    """Yield every command below one, with the words that lead to it; a noun is loaded when it is asked for."""
+    if not hasattr(command, "list_commands"):
+        yield path, command
+        return
+    for name in command.list_commands(None):
+        yield from commands(command.get_command(None, name), f"{path} {name}")
+
+
+def render() -> str:
+    """Return the whole page."""
+    program = typer.main.get_command(operator.app)
+    parts = [HEAD, "\n## nanny-ops\n\nOptions before the command:\n\n", _options(program, "nanny-ops")]
+    for path, command in commands(program, "nanny-ops"):
+        parts.append(f"\n### {path}\n\n{_sentence(command.help)}\n\n{_options(command, path)}")
+    parts.append(
+        "\n## nanny-agent\n\nEvery [setting of the agent](settings.md#agent) that is no secret is an option, too.\n"
+    )
+    for name, parser in agent_commands():
+        parts.append(f"\n### nanny-agent {name}\n\n{_sentence(parser.description)}\n\n{_table(_actions(parser))}")
+    parser = helper.build_parser()
+    parts.append(f"\n## nanny-agent-helper\n\n{_sentence(parser.description)}\n\n{_table(_actions(parser))}")
+    return "".join(parts).replace("\n\n\n", "\n\n").rstrip("\n") + "\n"
+
+
+def agent_commands() -> Iterator[tuple[str, argparse.ArgumentParser]]:
+    """Yield the commands of ``nanny-agent``."""
+    for action in node.build_parser()._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            yield from action.choices.items()
+
+
+def _options(command: Any, path: str) -> str:
+    context = click.Context(command, info_name=path)
+    shown = [one for one in command.get_params(context) if not (getattr(one, "hidden", False) or COMMON & {*one.opts})]
+    return _table(entry(one, context) for one in shown)
+
+
+def _actions(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str]]:
+    for action in parser._actions:
+        if isinstance(action, argparse._HelpAction | argparse._VersionAction) or action.help == argparse.SUPPRESS:
+            continue
+        if (action.help or "").endswith(SETTING):
+            continue
+        value = "" if action.nargs == 0 else str(action.metavar or action.dest).upper()
+        yield " ".join(filter(None, (", ".join(action.option_strings), value))), action.help or ""
+
+
+def _table(rows: Iterable[tuple[str, str]]) -> str:
+    lines = [f"| `{cell(name)}` | {cell(text)} |" for name, text in rows]
+    return "| option | meaning |\n|---|---|\n" + "\n".join(lines) + "\n" if lines else ""
+
+
+def _sentence(text: str | None) -> str:
+    return " ".join((text or "").split())
+
+
+if __name__ == "__main__":
+    sys.exit(generated_page.main({FILE: render}, sys.argv[1:]))

@@ -1,0 +1,25 @@
+"""What the generated pages of docs/ share: ``./run docs`` writes them, ``./run lint`` compares them."""
+
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from tools import ROOT
+
+
+def main(pages: dict[Path, Callable[[], str]], arguments: Sequence[str]) -> int:
+    """Write each page, or with ``--check`` compare it; return the exit code."""
+    old = 0
+    for file, render in pages.items():
+        text = render()
+        if list(arguments) != ["--check"]:
+            file.write_text(text)
+        elif not file.exists() or file.read_text() != text:
+            print(f"{file.relative_to(ROOT)} is out of date; type ./run docs", file=sys.stderr)
+            old = 1
+    return old
+
+
+def cell(text: str) -> str:
+    """Return a text for a cell of a table: on one line, with code as Markdown marks it."""
+    return " ".join(text.split()).replace("``", "`").replace("|", "\\|")
