@@ -134,7 +134,10 @@ class _Document:
             investigation_kind.get(view.tx, view.person, key) for key in _INVESTIGATION.findall(self.request.topic)
         ]
         return [
-            self._quote(reporting.escape(corpus_builtin.incident(view.tx, order)), f"/api/investigations/{order.id}")
+            self._quote(
+                reporting.escape(corpus_builtin.incident(view.tx, order), keep_headings=True),
+                f"/api/investigations/{order.id}",
+            )
             for order in found
         ]
 
@@ -147,7 +150,7 @@ class _Document:
             text = text.removeprefix(f"# {hit.title}\n").strip() if len(text) <= MAX_UNSPLIT else hit.text
             text = f"# {hit.title}\n\n{text}"
             if document.operation_id:  # it quotes machines, while other documents are Markdown by intent
-                text = reporting.escape(text)
+                text = reporting.escape(text, keep_headings=True)
             quotes.append(self._quote(text, f"/api/corpus/{hit.corpus_id}/documents/{hit.document_id}"))
         return list(dict.fromkeys(quotes))
 
