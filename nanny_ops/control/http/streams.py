@@ -19,8 +19,8 @@ from nanny_ops.control.db.grouped_read import GroupedRead
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.orders import replay
-from nanny_ops.errors import NannyError
 from nanny_ops.protocol.realtime import HEARTBEAT, RETRY_MS, Gap
 
 log = structlog.get_logger()
@@ -89,16 +89,15 @@ class Stream:
 class Streams:
     """All open streams of this process, and the task that feeds them from the event log."""
 
-    def __init__(self, database: Database, bus: Bus) -> None:
+    def __init__(self, database: Database, bus: Bus, poll_interval: float = POLL_INTERVAL) -> None:
         """Start without streams."""
         self._database = database
-        self._bus = bus
         self.replays = GroupedRead(database, replay.missed)
-        self.poll_interval = POLL_INTERVAL
+        self._poll_interval = poll_interval
         self._by_client: dict[str, Stream] = {}
         self._by_subject: dict[str, set[Stream]] = {}
-        self._more = asyncio.Event()
-        self._tasks: list[asyncio.Task[None]] = []
+        self._follower = Worker(bus, self._catch_up, failure="event log not read", retry=poll_interval)
+        self._beating: asyncio.Task[None] | None = None
         self._draining = False
         #: Positions in the two event logs; that of orders' events is None while nobody follows an order.
         self._seq = 0
@@ -112,16 +111,16 @@ class Streams:
     async def start(self) -> None:
         """Begin to follow the log from its present end."""
         self._seq = await self._database.read(event_store.last_seq)
-        stop = self._bus.listen(self._more.set)
-        self._tasks = [asyncio.create_task(self._follow()), asyncio.create_task(self._beat())]
-        self._tasks[0].add_done_callback(lambda _task: stop())
+        self._follower.start()
+        self._beating = asyncio.create_task(self._beat())
 
     async def stop(self) -> None:
         """Close every stream and stop following."""
         self.close_all()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._follower.stop()
+        if self._beating is not None:
+            self._beating.cancel()
+            await asyncio.gather(self._beating, return_exceptions=True)
 
     def close_all(self) -> None:
         """End all streams, so that a shutdown need not wait for them."""
@@ -216,20 +215,7 @@ class Streams:
         for stream in list(self._by_subject.get(subject, ())):
             stream.close()
 
-    async def _follow(self) -> None:
-        while True:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self.poll_interval):
-                    await self._more.wait()
-            self._more.clear()
-            try:
-                await self._catch_up()
-            except NannyError as error:  # the database cannot be reached; its events are sent afterwards
-                log.warning("event log not read", reason=error.message)
-            except Exception as error:  # without this task no agent would get its orders
-                log.error("event log not read", exc_info=error)
-
-    async def _catch_up(self) -> None:
+    async def _catch_up(self) -> float:
         if not self._readers:
             self._order_seq = None
         elif self._order_seq is None:
@@ -245,6 +231,7 @@ class Streams:
                 self._order_seq = seq
                 self._wake_readers(order_id, batch_id)
             more = BATCH in (len(found), len(changed))
+        return self._poll_interval
 
     def _read_logs(self, tx: Tx) -> tuple[list[Event], list[tuple[int, str, str | None]]]:
         changed = [] if self._order_seq is None else event_store.changed_orders(tx, self._order_seq, BATCH)

@@ -11,6 +11,7 @@ import structlog
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.protocol.clock import micros
 
@@ -30,39 +31,23 @@ class Notifier:
     database: Database
     bus: Bus
     clock: Callable[[], datetime]
-    _loop: "asyncio.Task[None] | None" = None
     _sending: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)
-    _woken: asyncio.Event = field(default_factory=asyncio.Event)
     _slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(PARALLEL))
+
+    def __post_init__(self) -> None:
+        """Start nothing yet."""
+        self._worker = Worker(self.bus, self._round, failure="notifications not queued", retry=GRACE, pause=MIN_SLEEP)
 
     def start(self) -> None:
         """Start the loop; the database must be open."""
-        self._loop = asyncio.create_task(self._run())
+        self._worker.start()
 
     async def stop(self) -> None:
         """Stop the loop, and give running attempts some time to finish."""
-        if (loop := self._loop) is not None:
-            self._loop = None
-            loop.cancel()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(GRACE):
-                    await asyncio.gather(loop, *self._sending.values(), return_exceptions=True)
-
-    async def _run(self) -> None:
-        stop_listening = self.bus.listen(self._woken.set)
-        try:
-            while True:
-                self._woken.clear()
-                (seconds,) = await asyncio.gather(self._round(), return_exceptions=True)
-                if isinstance(seconds, BaseException):
-                    log.error("notifications not queued", exc_info=seconds)
-                    seconds = GRACE
-                await asyncio.sleep(MIN_SLEEP)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(seconds):
-                        await self._woken.wait()
-        finally:
-            stop_listening()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(GRACE):
+                await self._worker.stop()
+                await asyncio.gather(*self._sending.values(), return_exceptions=True)
 
     async def _round(self) -> float:
         """Fill the queues and start what is due; return the seconds until the next round."""
@@ -86,10 +71,10 @@ class Notifier:
         more = True
         while more:
             async with self._slots:
-                more = self._loop is not None and await outbox.deliver(self.database, target_id, self.clock)
+                more = self._worker.is_running and await outbox.deliver(self.database, target_id, self.clock)
 
     def _on_task_done(self, task: "asyncio.Task[None]") -> None:
         del self._sending[task.get_name()]
-        self._woken.set()
+        self._worker.wake()
         if not task.cancelled() and (error := task.exception()):
             log.error("notifications not sent", target=task.get_name(), exc_info=error)

@@ -2,17 +2,16 @@
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from datetime import datetime, timedelta
 
 import structlog
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.support.process_metrics import ProcessMetrics
-from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
@@ -22,24 +21,15 @@ MIN_SLEEP, MAX_SLEEP = 0.1, 30.0
 RETRY = timedelta(seconds=10)
 
 
-class Driver:
+class Driver(Worker):
     """The loop of one control plane; any number of them may share a database."""
 
     def __init__(self, database: Database, bus: Bus, counts: ProcessMetrics, clock: Callable[[], datetime]) -> None:
         """Start nothing yet."""
-        self._database, self._bus, self._counts, self._clock = database, bus, counts, clock
-        self._task: asyncio.Task[None] | None = None
+        failure = "parent orders not advanced"
+        super().__init__(bus, self.advance_due, failure=failure, retry=RETRY.total_seconds(), pause=MIN_SLEEP)
+        self._database, self._counts, self._clock = database, counts, clock
         self._last_round: int | None = None
-
-    def start(self) -> None:
-        """Start the loop; the database must be open."""
-        self._task = asyncio.create_task(self._run())
-
-    async def stop(self) -> None:
-        """Stop the loop."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
 
     async def advance_due(self) -> float:
         """Advance each due order by one step; return the seconds until the next round. Raises Unavailable."""
@@ -54,24 +44,6 @@ class Driver:
         for order_id, team_id in (await self._database.read(lambda tx: wakeup_store.due(tx, now))).items():
             await self._advance(order_id, team_id)
         return 0
-
-    async def _run(self) -> None:
-        woken = asyncio.Event()
-        stop_listening = self._bus.listen(woken.set)
-        try:
-            while True:
-                woken.clear()
-                try:
-                    seconds = await self.advance_due()
-                except NannyError as error:
-                    log.warning("parent orders not advanced", reason=error.message)
-                    seconds = RETRY.total_seconds()
-                await asyncio.sleep(MIN_SLEEP)
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(seconds):
-                        await woken.wait()
-        finally:
-            stop_listening()
 
     async def _advance(self, order_id: str, team_id: str) -> None:
         step = self._database.write(lambda tx: parent.advance(tx, order_id, team_id, self._clock()))

@@ -21,6 +21,7 @@ import structlog
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.orders import jobs, lifecycle
 from nanny_ops.control.orders.jobs import FLEET, Job
@@ -71,20 +72,23 @@ class Executor:
     _tasks: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)
     #: Jobs that are storing their result, which must not be mistaken for a cancellation.
     _ending: set[str] = field(default_factory=set)
-    _more: asyncio.Event = field(default_factory=asyncio.Event)
-    _loop: "asyncio.Task[None] | None" = None
+    _open: list[OpenJob] | None = None
     _modules: dict[str, ModuleType] = field(default_factory=dict)
     _started_at: int = 0
+
+    def __post_init__(self) -> None:
+        """Start nothing yet."""
+        self._worker = Worker(self.bus, self._round, failure="jobs not read", retry=RENEW)
 
     def start(self) -> None:
         """Start; the store must be ready."""
         self._started_at = micros(self.clock())
-        self._loop = asyncio.create_task(self._run_forever())
+        self._worker.start()
 
     async def stop(self) -> None:
         """Interrupt all jobs and release them, so that another control plane continues at once."""
-        held = list(self._tasks)
-        tasks = [*self._tasks.values(), *([self._loop] if self._loop else [])]
+        await self._worker.stop()
+        held, tasks = list(self._tasks), list(self._tasks.values())
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -132,26 +136,11 @@ class Executor:
         orphaned = self.database.sqlite and job.updated_at < self._started_at
         return job.claim is None or orphaned or at - job.updated_at >= LEASE * 1_000_000
 
-    async def _run_forever(self) -> None:
-        stop = self.bus.listen(self._more.set)
-        found: list[OpenJob] | None = None
-        try:
-            while True:
-                self._more.clear()
-                before, found = found, None
-                try:
-                    found = await self.step()
-                except Unavailable as error:
-                    log.warning("jobs not read", reason=error.message)
-                except Exception as error:  # without this task no job would start again
-                    log.error("jobs not read", exc_info=error)
-                if found == before:
-                    await asyncio.sleep(MIN_INTERVAL)
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(None if found == [] else RENEW):
-                        await self._more.wait()
-        finally:
-            stop()
+    async def _round(self) -> float | None:
+        before, self._open = self._open, await self.step()
+        if self._open == before:
+            await asyncio.sleep(MIN_INTERVAL)
+        return RENEW if self._open else None
 
     async def _run(self, order: StoredOrder) -> None:
         result = await self._perform(order)
@@ -180,6 +169,6 @@ class Executor:
     def _on_task_done(self, task: "asyncio.Task[None]") -> None:
         del self._tasks[task.get_name()]
         self._ending.discard(task.get_name())
-        self._more.set()
+        self._worker.wake()
         if not task.cancelled() and (error := task.exception()) and not isinstance(error, Fenced):
             log.error("job interrupted", id=task.get_name(), exc_info=error)

@@ -1,7 +1,6 @@
 """Starts playbook runs, copies their events to the event log, and reattaches to them after a restart."""
 
 import asyncio
-import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -14,6 +13,7 @@ from nanny_ops.control.accounts import team_key
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks import process_tree
@@ -66,19 +66,22 @@ class PlaybookRunner:
     clock: Callable[[], datetime] = now
     counts: ProcessMetrics = field(default_factory=ProcessMetrics)
     _watched: dict[str, Watched] = field(default_factory=dict)
-    _task: "asyncio.Task[None] | None" = None
     _lock: IO[bytes] | None = None
     _swept: datetime | None = None
 
+    def __post_init__(self) -> None:
+        """Start nothing yet."""
+        self._worker = Worker(self.bus, self._round, failure="playbook runs not polled", retry=IDLE, pause=MIN_INTERVAL)
+
     def start(self) -> None:
         """Start; the store must be ready."""
-        self._task = asyncio.create_task(self._run_forever())
+        self._worker.start()
 
     async def stop(self) -> None:
         """Stop; the next runner reattaches to active runs."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await self._worker.stop()
+        if self._lock is not None:
+            self._lock.close()
 
     async def step(self) -> bool:
         """Poll each open run once; return whether any is still active."""
@@ -104,43 +107,20 @@ class PlaybookRunner:
         ):  # their team was removed
             await asyncio.to_thread(self.folders.of(key).drop)
 
-    async def _run_forever(self) -> None:
-        more = asyncio.Event()
-        stop = self.bus.listen(more.set)
-        try:
-            while True:
-                more.clear()
-                busy = await self._guarded()
-                await asyncio.sleep(BUSY if busy else MIN_INTERVAL)
-                if not busy:
-                    with contextlib.suppress(TimeoutError):
-                        async with asyncio.timeout(IDLE):
-                            await more.wait()
-        finally:
-            stop()
-            if self._lock is not None:
-                self._lock.close()
-
-    async def _round(self) -> bool:
-        """Do one round, unless another process holds the lock."""
+    async def _round(self) -> float:
+        """Do one round, unless another process holds the lock; return the seconds until the next."""
         if self._lock is None:
             self._lock = await asyncio.to_thread(self.folders.try_lock)
         if self._lock is None:
-            return False
+            return IDLE
         busy = await self.step()
         if self._swept is None or (self.clock() - self._swept).total_seconds() >= SWEEP:
             self._swept = self.clock()
             await self.sweep()
-        return busy
-
-    async def _guarded(self) -> bool:
-        try:
-            return await self._round()
-        except NannyError as error:  # the database is temporarily unavailable
-            log.warning("playbook runs not polled", reason=error.message)
-        except Exception as error:  # without this task no run would be followed
-            log.error("playbook runs not polled", exc_info=error)
-        return False
+        if not busy:
+            return IDLE
+        await asyncio.sleep(BUSY - MIN_INTERVAL)  # events do not shorten this: each poll of a run logs some
+        return 0
 
     async def _begin(self, run: StoredOrder) -> bool:
         watched = self._watched.setdefault(run.id, Watched())

@@ -100,8 +100,8 @@ class Plane:
         state.database = database = InTurn(state.database.url, seal=state.database.seal)
         database.life, database.waiting, database.on_commit = self.life, [], state.bus.wake
         _engines().mount(self.disk, self.home)
-        state.sessions, state.streams = Sessions(state.sessions.keyring, database), Streams(database, state.bus)
-        state.clock, state.streams.poll_interval = self.clock, LOOK
+        state.sessions, state.streams = Sessions(state.sessions.keyring, database), Streams(database, state.bus, LOOK)
+        state.clock = self.clock
         if not rested:
             prepare(database)
             database.write_now(lambda tx: signature.adopt(tx, state.signer, self.clock()))

@@ -150,8 +150,7 @@ def test_frames_are_what_the_protocol_asks_for() -> None:
 async def test_a_database_that_is_away_for_a_moment_costs_no_event(database: Database) -> None:
     bus = Bus()
     database.on_commit = bus.wake
-    streams = Streams(database, bus)
-    streams.poll_interval = 0.05
+    streams = Streams(database, bus, poll_interval=0.05)
     await streams.start()
     stream = streams.open("peer", None, None)
     ear = Listener(streams, stream)
@@ -176,8 +175,7 @@ async def test_a_database_that_is_away_for_a_moment_costs_no_event(database: Dat
 
 
 async def test_what_another_process_wrote_is_told_without_a_wake(database: Database) -> None:
-    streams = Streams(database, Bus())
-    streams.poll_interval = 0.05
+    streams = Streams(database, Bus(), poll_interval=0.05)
     await streams.start()
     stream = streams.open("peer", None, None)
     ear = Listener(streams, stream)
@@ -191,8 +189,7 @@ async def test_what_another_process_wrote_is_told_without_a_wake(database: Datab
 
 
 async def test_an_error_that_nobody_foresaw_makes_no_agent_deaf(database: Database) -> None:
-    streams = Streams(database, Bus())
-    streams.poll_interval = 0.05
+    streams = Streams(database, Bus(), poll_interval=0.05)
     await streams.start()
     stream = streams.open("peer", None, None)
     ear = Listener(streams, stream)
@@ -219,8 +216,7 @@ async def test_an_event_that_one_dialect_cannot_tell_costs_the_others_nothing(da
     def stumbling(_client_id: str, payload: dict[str, Any]) -> bytes:
         return bytes(payload["missing"])
 
-    streams = Streams(database, Bus())
-    streams.poll_interval = 0.05
+    streams = Streams(database, Bus(), poll_interval=0.05)
     await streams.start()
     odd, plain = streams.open("peer", None, None), streams.open("peer", None, None)
     odd.translate = stumbling
@@ -240,11 +236,12 @@ async def test_an_event_that_one_dialect_cannot_tell_costs_the_others_nothing(da
 
 @pytest.mark.parametrize("turns", range(5))
 async def test_stopping_ends_while_news_arrives(database: Database, turns: int) -> None:
-    streams = Streams(database, Bus())
+    bus = Bus()
+    streams = Streams(database, bus)
     await streams.start()
     for _ in range(5):
         await asyncio.sleep(0)
-    streams._more.set()
+    bus.wake()
     for _ in range(turns):
         await asyncio.sleep(0)
     async with asyncio.timeout(60):
