@@ -1,4 +1,4 @@
-"""Write docs/api.md from the OpenAPI document, and docs/records.md from its schemas and the records of streams."""
+"""Write the references of routes and records from the OpenAPI document, its schemas and the records of streams."""
 
 import importlib
 import inspect
@@ -19,12 +19,12 @@ from tools import ROOT, generated_page
 from tools.generated_page import cell
 from tools.wire_schema import CATALOGUE
 
-ROUTES, RECORDS = ROOT / "docs" / "api.md", ROOT / "docs" / "records.md"
+ROUTES, RECORDS = ROOT / "docs" / "reference" / "api.md", ROOT / "docs" / "reference" / "records.md"
 ROUTES_HEAD = """# Routes of the control plane
 
 Written by `./run docs` from the OpenAPI document, which every control plane answers at `/openapi.json`. Bodies and
 answers are in [records](records.md). What holds for all routes, such as tokens, errors and streams, is in
-[wire](wire.md); for Python there is a [client](client.md).
+[wire](../development/wire.md); for Python there is a [client](../development/client.md).
 """
 RECORDS_HEAD = """# Records
 

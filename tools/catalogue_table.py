@@ -1,4 +1,4 @@
-"""Write the tables of docs/diagnostic-commands.md from the catalogue; the text above them is kept."""
+"""Write the tables of docs/reference/diagnostic-commands.md from the catalogue; the text above them is kept."""
 
 import sys
 
@@ -7,7 +7,7 @@ from nanny_ops.diagnosis.catalogue.value_types import TYPES
 from tools import ROOT, generated_page
 from tools.generated_page import cell
 
-FILE = ROOT / "docs" / "diagnostic-commands.md"
+FILE = ROOT / "docs" / "reference" / "diagnostic-commands.md"
 MARK = "<!-- The rest is written by ./run docs. -->\n"
 
 

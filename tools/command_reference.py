@@ -1,4 +1,4 @@
-"""Write docs/commands.md from the programs: every command with its arguments and options."""
+"""Write docs/reference/commands.md from the programs: every command with its arguments and options."""
 
 import argparse
 import sys
@@ -16,11 +16,11 @@ from nanny_ops.helper import app as helper
 from tools import ROOT, generated_page
 from tools.generated_page import cell
 
-FILE = ROOT / "docs" / "commands.md"
+FILE = ROOT / "docs" / "reference" / "commands.md"
 HEAD = """# Commands and options
 
 Written by `./run docs` from the programs; `--help` behind any command shows the same. See also
-[signing in and output formats](cli.md), and [exit codes](cli.md#exit-codes).
+[signing in and output formats](../cli.md), and [exit codes](../cli.md#exit-codes).
 
 `--json`, `--wide` and `--limit` work in every list and are left out of these tables.
 """
@@ -47,7 +47,7 @@ def render() -> str:
     for path, command in commands(program, "nanny-ops"):
         parts.append(f"\n### {path}\n\n{_sentence(command.help)}\n\n{_options(command, path)}")
     parts.append(
-        "\n## nanny-agent\n\nEvery [setting of the agent](settings.md#agent) that is no secret is an option, too.\n"
+        "\n## nanny-agent\n\nEvery [setting of the agent](../settings.md#agent) that is no secret is an option, too.\n"
     )
     for name, parser in agent_commands():
         parts.append(f"\n### nanny-agent {name}\n\n{_sentence(parser.description)}\n\n{_table(_actions(parser))}")

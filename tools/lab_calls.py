@@ -1,4 +1,4 @@
-"""Write docs/lab-calls.md: the faults of the lab, its calls, and how many recordings each call is compared with.
+"""Write docs/reference/lab-calls.md: the faults and calls of the lab, and the recordings that they are compared with.
 
 ``./run docs`` writes it, ``./run lint`` checks with ``--check`` that it is as it would be written.
 """
@@ -14,11 +14,11 @@ from tests.integration.conformance.recording import recordings
 from tests.integration.conformance.replay import endpoints
 from tools import ROOT, generated_page
 
-FILE = ROOT / "docs" / "lab-calls.md"
+FILE = ROOT / "docs" / "reference" / "lab-calls.md"
 RELEASES = ("8.4", "9.2")
 HEAD = """# Lab reference
 
-Written by `./run docs`, for [the lab](lab.md).
+Written by `./run docs`, for [the lab](../development/lab.md).
 
 ## Faults
 
@@ -34,7 +34,7 @@ Written by `./run docs`, for [the lab](lab.md).
 `GET 15/8` means that the lab answers 15 recorded requests to a real Proxmox VE 8.4.21 and 8 to a 9.2.11 alike:
 status, reason phrase, error texts and shape of the JSON ({recorded} in all, some of them to unknown paths). Calls
 without numbers, and whatever concerns Ceph, ZFS, S.M.A.R.T. or replication, follow the published schema only; for
-high availability and migration see [what is tested](tested.md#schedules-rollouts-and-node-maintenance).
+high availability and migration see [what is tested](../tested.md#schedules-rollouts-and-node-maintenance).
 Parameters and privileges are checked for every call of the schema; calls that are not
 listed, or are marked `refused`, get 501.
 

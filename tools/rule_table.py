@@ -1,4 +1,4 @@
-"""Write docs/diagnosis-rules-reference.md from the shipped rules and the probes."""
+"""Write docs/reference/rules.md from the shipped rules and the probes."""
 
 import sys
 
@@ -9,10 +9,11 @@ from tests.diagnosis_faults.play import FAULTS
 from tools import ROOT
 from tools.generated_page import cell, main
 
-FILE = ROOT / "docs/diagnosis-rules-reference.md"
+FILE = ROOT / "docs/reference/rules.md"
 HEAD = """# Rules and probes
 
-Written by `./run docs`, for [diagnosis rules](diagnosis-rules.md). Each probe is followed by its fields and its rules.
+Written by `./run docs`, for [diagnosis rules](../diagnosis-rules.md).
+Each probe is followed by its fields and its rules.
 A rule marked *composed* is tested only on output written for the test; the others on a recording of the real fault.
 """
 

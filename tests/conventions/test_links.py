@@ -71,12 +71,12 @@ def test_dead_links_are_found(tmp_path: Path) -> None:
 
 
 def test_pages_that_code_and_messages_name_exist() -> None:
-    pages = {path.name for path in (ROOT / "docs").glob("*.md")}
+    pages = {str(path.relative_to(ROOT / "docs")) for path in (ROOT / "docs").rglob("*.md")}
     named = {
         (str(path.relative_to(ROOT)), name)
         for path in tracked_files()
         if path.suffix in {".py", ".yml", ".toml", ".sh", ".service"}
-        for name in re.findall(r"docs/(?<!\wdocs/)([a-z-]+\.md)", path.read_text(errors="replace"))
+        for name in re.findall(r"docs/(?<!\wdocs/)([a-z/-]+\.md)", path.read_text(errors="replace"))
     }
     assert len(named) > 10
     assert [(file, name) for file, name in sorted(named) if name not in pages] == []

@@ -1,4 +1,4 @@
-"""Commands in docs, examples and packaging name today's version; docs/updates.md shows an update to a later one."""
+"""Commands in docs, examples and packaging name today's version; docs/agents.md shows an update to a later one."""
 
 import re
 import subprocess
@@ -11,7 +11,7 @@ NAMED = re.compile(r"nanny-(?:ops|agent)[-_](\d+\.\d+\.\d+)")
 
 def test_files_are_named_after_the_present_version() -> None:
     listed = subprocess.run(
-        ["git", "ls-files", "docs", "playbooks", "packaging", "README.md", ":!docs/updates.md"],
+        ["git", "ls-files", "docs", "playbooks", "packaging", "README.md", ":!docs/agents.md"],
         cwd=ROOT,
         capture_output=True,
         text=True,

@@ -42,7 +42,7 @@ def test_every_record_is_documented() -> None:
 
 @pytest.mark.parametrize("word", [*realtime.CHANNELS, "connect", "record", *Status])
 def test_every_channel_event_and_status_is_documented(word: str) -> None:
-    assert f"`{word}`" in (DOCS / "wire.md").read_text()
+    assert f"`{word}`" in (DOCS / "development" / "wire.md").read_text()
 
 
 def test_outcomes_are_documented_one_row_each() -> None:
@@ -51,7 +51,7 @@ def test_outcomes_are_documented_one_row_each() -> None:
 
 
 def test_outcomes_of_runs_are_documented_one_row_each() -> None:
-    table = (DOCS / "playbook-reference.md").read_text().partition("## Outcomes of runs")[2]
+    table = (DOCS / "playbooks.md").read_text().partition("## Outcomes of runs")[2]
     rows = [line.split("|")[1].strip(" `") for line in table.splitlines() if line.startswith("| `")]
     assert sorted(rows) == sorted(str(outcome) for outcome in RunOutcome)
 

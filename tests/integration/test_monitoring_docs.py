@@ -91,7 +91,7 @@ def until(look: Callable[[], Any]) -> Any:
     pytest.fail("It did not happen in time.")
 
 
-@pytest.mark.parametrize(("page", "jobs"), [("fleet.md", 2), ("monitoring.md", 1)])
+@pytest.mark.parametrize(("page", "jobs"), [("fleet.md", 2), ("notifications.md", 1)])
 def test_prometheus_scrapes_each_job_over_tls(page: str, jobs: int, folder: Path, plane: httpx.Client) -> None:
     file = folder / "prometheus" / f"{page}.yml"
     shutil.copy(ROOT / "packaging/monitoring/alerts.yml", file.parent)
