@@ -73,10 +73,11 @@ def table(rows: Sequence[dict[str, Any]]) -> str:
     return "\n".join(f"| {' | '.join(map(str.ljust, line, widths))} |" for line in lines)
 
 
-def escape(text: str) -> str:
+def escape(text: str, *, keep_headings: bool = False) -> str:
     """Keep text from machines, documents and models from becoming HTML, links, images, headings or controls."""
     lines = _DIRECTIONS.sub("\N{REPLACEMENT CHARACTER}", "\n".join(map(plain, text.expandtabs(4).splitlines())))
-    lines = _HEADING.sub(lambda found: found["code"] or f"{found['indent']}\\#", lines)
+    if not keep_headings:
+        lines = _HEADING.sub(lambda found: found["code"] or f"{found['indent']}\\#", lines)
     return re.sub(r"\\(?=[\\<(:|])|<(?=[\w/!?])|(?<=\])[(:]", r"\\\g<0>", lines)
 
 
