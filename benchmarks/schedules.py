@@ -75,9 +75,19 @@ def _add_fleet(tx: Tx) -> None:
             tx, inventory_store.Reporter(node, TEAM, cluster, node, at, at, 2 * at), known=False
         )
         guest = partial(
-            proxmox_store.Guest, team_id=TEAM, scope=cluster, cluster_pk=cluster, kind="lxc", node=node, status="running",
-            ostype="debian", body={}, reported_by=node, created_at=at, updated_at=at,
-        )  # fmt: skip
+            proxmox_store.Guest,
+            team_id=TEAM,
+            scope=cluster,
+            cluster_pk=cluster,
+            kind="lxc",
+            node=node,
+            status="running",
+            ostype="debian",
+            body={},
+            reported_by=node,
+            created_at=at,
+            updated_at=at,
+        )
         vmids = range(100 + number, 100 + GUESTS, NODES)
         inventory_store.add_guests(
             tx, [guest(id=f"guest-{vmid}", vmid=vmid, name=f"ct{vmid}", tags=f"prod;app{vmid}") for vmid in vmids]

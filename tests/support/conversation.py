@@ -1,4 +1,4 @@
-"""A control plane with a small fleet whose runs can be paused: ``from tests.support.conversation import asker, plane``."""
+"""A control plane with a small fleet whose runs can be paused: the fixtures ``plane`` and ``asker``."""
 
 import contextlib
 import json

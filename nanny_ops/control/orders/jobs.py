@@ -1,4 +1,4 @@
-"""Jobs: orders that the control plane runs in its own process, under a lease; see :mod:`nanny_ops.control.orders.executor`."""
+"""Jobs: orders that the control plane runs in its own process, under a lease; see :mod:`.executor`."""
 
 import uuid
 from collections.abc import Callable, Mapping

@@ -160,9 +160,12 @@ def test_a_batch_goes_as_a_whole(attic: Attic) -> None:
         attic.add(key, days, batch_id=batch)
     assert attic.prune() == (3, 2, 1)
     assert attic.left() == {"c", "d"}
-    assert attic.database.read_now(lambda tx: {one.id for one in batch_store.page(tx, [team_store.DEFAULT], 9, 0)[0]}) == {
-        "partly", "empty",
-    }  # fmt: skip
+    assert attic.database.read_now(
+        lambda tx: {one.id for one in batch_store.page(tx, [team_store.DEFAULT], 9, 0)[0]}
+    ) == {
+        "partly",
+        "empty",
+    }
 
 
 def _found(tx: Tx, key: str) -> StoredOrder:

@@ -117,6 +117,19 @@ def test_protected_guests_of_one_storage_have_a_bound_of_their_own(plane: Plane)
 
 def _storage(name: str, *, shared: bool) -> Storage:
     return Storage(
-        name, team_store.DEFAULT, "cluster-1", "cluster-1", "one", name, "zfspool", "available", shared, "rootdir", 0, 1,
-        ONE.id, 0, 0,
-    )  # fmt: skip
+        name,
+        team_store.DEFAULT,
+        "cluster-1",
+        "cluster-1",
+        "one",
+        name,
+        "zfspool",
+        "available",
+        shared,
+        "rootdir",
+        0,
+        1,
+        ONE.id,
+        0,
+        0,
+    )

@@ -33,10 +33,20 @@ def order(now: datetime, name: str = "patch-1", agent: HostAgent = MINE) -> Stor
         "security_only": False,
     }
     return StoredOrder(
-        id=name, team_id=team_store.DEFAULT, agent_id=agent.id, kind="patch", status="pending", target="lxc:100", vmid=100,
-        script_id="apt-1", request=asked, created_by="user-1", created_at=micros(now), updated_at=micros(now),
+        id=name,
+        team_id=team_store.DEFAULT,
+        agent_id=agent.id,
+        kind="patch",
+        status="pending",
+        target="lxc:100",
+        vmid=100,
+        script_id="apt-1",
+        request=asked,
+        created_by="user-1",
+        created_at=micros(now),
+        updated_at=micros(now),
         expires_at=micros(now + timedelta(hours=1)),
-    )  # fmt: skip
+    )
 
 
 @pytest.fixture

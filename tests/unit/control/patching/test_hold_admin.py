@@ -49,10 +49,21 @@ def site(database: Database, now: datetime) -> Database:
 
 def _guest(vmid: int, tags: str) -> dict[str, Any]:
     return {
-        "id": f"guest-{vmid}", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": "ct",
-        "node": "pve1", "status": "running", "ostype": "debian", "tags": tags, "body": {}, "reported_by": "agent-1",
-        "created_at": 0, "updated_at": 0,
-    }  # fmt: skip
+        "id": f"guest-{vmid}",
+        "team_id": team_store.DEFAULT,
+        "scope": "agent-1",
+        "vmid": vmid,
+        "kind": "lxc",
+        "name": "ct",
+        "node": "pve1",
+        "status": "running",
+        "ostype": "debian",
+        "tags": tags,
+        "body": {},
+        "reported_by": "agent-1",
+        "created_at": 0,
+        "updated_at": 0,
+    }
 
 
 def add(site: Database, now: datetime, package: str, **more: Any) -> hold_store.HeldPackage:

@@ -27,10 +27,22 @@ def _agent(name: str, ip: str, **more: Any) -> Agent:
 
 def _guest(vmid: int, name: str, **more: Any) -> dict[str, Any]:
     return {
-        "id": f"guest-{vmid}", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": name,
-        "node": "pve 1", "status": "running", "ostype": "debian", "tags": "web;db-1", "reported_by": "agent-1",
-        "body": {"addresses": ["127.0.0.1", f"10.0.1.{vmid}/24"]}, "created_at": 0, "updated_at": 0, **more,
-    }  # fmt: skip
+        "id": f"guest-{vmid}",
+        "team_id": team_store.DEFAULT,
+        "scope": "agent-1",
+        "vmid": vmid,
+        "kind": "lxc",
+        "name": name,
+        "node": "pve 1",
+        "status": "running",
+        "ostype": "debian",
+        "tags": "web;db-1",
+        "reported_by": "agent-1",
+        "body": {"addresses": ["127.0.0.1", f"10.0.1.{vmid}/24"]},
+        "created_at": 0,
+        "updated_at": 0,
+        **more,
+    }
 
 
 @pytest.fixture

@@ -26,9 +26,24 @@ def filled(database: Database, now: datetime) -> Database:
         proxmox_store.put(tx, lab, known=False)
         for key, scope, cluster, vmid, kind, name, node, status, tags, gone in rows:
             guest = Guest(
-                key, team_store.DEFAULT, scope, cluster, vmid, kind, name, node, status, "", tags, {}, "agent-1", at, at,
-                None, gone,
-            )  # fmt: skip
+                key,
+                team_store.DEFAULT,
+                scope,
+                cluster,
+                vmid,
+                kind,
+                name,
+                node,
+                status,
+                "",
+                tags,
+                {},
+                "agent-1",
+                at,
+                at,
+                None,
+                gone,
+            )
             proxmox_store.put(tx, guest, known=False)
 
     database.write_now(fill)
