@@ -27,7 +27,7 @@ class RunStatus(StrEnum):
 
 
 class RunOutcome(StrEnum):
-    """The outcome of a run; documented in docs/playbooks.md."""
+    """The outcome of a run; documented in docs/playbook-reference.md."""
 
     OK = "ok"
     NOTHING_TO_DO = "nothing_to_do"

@@ -51,7 +51,7 @@ def test_outcomes_are_documented_one_row_each() -> None:
 
 
 def test_outcomes_of_runs_are_documented_one_row_each() -> None:
-    table = (DOCS / "playbooks.md").read_text().partition("## Outcomes of runs")[2]
+    table = (DOCS / "playbook-reference.md").read_text().partition("## Outcomes of runs")[2]
     rows = [line.split("|")[1].strip(" `") for line in table.splitlines() if line.startswith("| `")]
     assert sorted(rows) == sorted(str(outcome) for outcome in RunOutcome)
 
