@@ -1,7 +1,6 @@
 """What every test may use: the row record, and a throwaway PostgreSQL server."""
 
 import contextlib
-import gc
 import getpass
 import os
 import shutil
@@ -14,38 +13,17 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
-from hypothesis.internal.conjecture import providers
-from hypothesis.internal.constants_ast import Constants
 
-from tests.spec.plugin import pytest_collection_modifyitems, pytest_configure, pytest_runtest_makereport
 from tests.support.memory_disk import in_memory
 
-__all__ = ["pytest_collection_modifyitems", "pytest_configure", "pytest_runtest_makereport"]
-pytest_plugins = ["tests.support.tiers", "tests.support.last_failed"]
+pytest_plugins = ["tests.spec.plugin", "tests.support.tiers"]
 
 # No test may depend on how busy the machine is.
 settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("unhurried")
-# Hypothesis also draws the literals of imported modules, which vary with the selection of tests and are slow to find.
-if os.environ.get("NANNY_TEST_FULL") != "true":
-    providers._get_local_constants = Constants
-
-# With Python's thresholds the garbage collector takes a large share of importing, and of the tests.
-gc.set_threshold(100_000, 20, 20)
 
 #: Seconds the server has to answer after its start.
 POSTGRES_START = 30
-
-
-def pytest_collection_finish() -> None:
-    """Exempt modules and test items from garbage collection: each full pass over them takes about a second."""
-    gc.freeze()
-
-
-def pytest_sessionfinish() -> None:
-    """Collect garbage once, so that leaks are reported, and spare pytest and Python several more passes."""
-    gc.collect()
-    gc.freeze()
 
 
 @pytest.fixture(scope="session")

@@ -1,4 +1,4 @@
-"""The front door says what it can do, and says no with exit code 2."""
+"""``./run`` says what it can do, and says no with exit code 2."""
 
 import subprocess
 from pathlib import Path
@@ -27,6 +27,7 @@ def test_alone_it_lists_its_commands(tmp_path: Path) -> None:
         "package",
         "wheelhouse",
         "molecule",
+        "coverage [",
         "coverage-of-spec",
         "lock",
     ):

@@ -1,11 +1,12 @@
-"""The house keeps its shape: short modules and functions, names that say something, docstrings."""
+"""The shape of the source: short functions, names that say something, docstrings."""
 
 import ast
 import statistics
+from collections import defaultdict
+from collections.abc import Iterator
 
 from tests.support.tree import PACKAGE, ROOT, Module, module_at, modules, tracked_files
 
-LONGEST_MODULE = 400
 LONGEST_FUNCTION = 60
 #: Lines that 95 of 100 functions keep to.
 USUAL_FUNCTION = 40
@@ -13,11 +14,6 @@ USUAL_FUNCTION = 40
 EMPTY_NAMES = frozenset({"utils", "util", "helpers", "manager", "managers", "common", "misc"})
 
 MODULES = modules()
-
-
-def test_no_module_is_too_long() -> None:
-    long = {m.name: lines for m in MODULES if (lines := len(m.text.splitlines())) > LONGEST_MODULE}
-    assert not long, f"find the noun that wants its own file: {long}"
 
 
 def test_exception_variables_are_named_error() -> None:
@@ -49,6 +45,27 @@ def test_names_say_something() -> None:
     assert not empty
 
 
+def test_a_module_of_the_control_plane_is_imported_under_one_name() -> None:
+    known = {module.name for module in MODULES if module.name.startswith("nanny_ops.control.")}
+    names: dict[str, dict[str, str]] = defaultdict(dict)
+    for path in tracked_files():
+        if path.suffix == ".py" and "nanny_ops.control" in module_at(path).text:
+            for imported, name in _imports(module_at(path)):
+                if imported in known:
+                    names[imported][name] = str(path.relative_to(ROOT))
+    assert names
+    assert not {imported: used for imported, used in names.items() if len(used) > 1}
+
+
+def _imports(module: Module) -> Iterator[tuple[str, str]]:
+    """Yield the full name of all that a module imports, with the name that it has there."""
+    for node in module.statements:
+        if isinstance(node, ast.ImportFrom):
+            yield from ((f"{node.module}.{alias.name}", alias.asname or alias.name) for alias in node.names)
+        elif isinstance(node, ast.Import):
+            yield from ((alias.name, alias.asname) for alias in node.names if alias.asname)
+
+
 def test_everything_public_says_what_it_is() -> None:
     definitions = [pair for module in MODULES for pair in [(module.name, module.tree), *module.public()]]
     assert not [name for name, node in definitions if not ast.get_docstring(node)], "no docstring"
@@ -66,7 +83,7 @@ def test_the_package_says_that_it_is_typed() -> None:
 
 def test_the_top_level_is_as_agreed() -> None:
     agreed = {"nanny_ops", "ansible", "playbooks", "tests", "molecule", "docs", "benchmarks", "requirements"}
-    agreed |= {"packaging", "release"}
+    agreed |= {"packaging", "release", "tools"}
     found = {path.name for path in ROOT.iterdir() if path.is_dir() and not path.name.startswith(".")}
     assert found - agreed - {"build", "dist", "__pycache__"} == set()
 

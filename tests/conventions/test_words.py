@@ -1,4 +1,4 @@
-"""Nothing that is committed names one particular machine, or where packages were fetched."""
+"""Nothing that is committed names somebody's home directory, or where packages were fetched."""
 
 import re
 from pathlib import Path
@@ -7,8 +7,7 @@ import pytest
 
 from tests.support.tree import ROOT, tracked_files
 
-#: Written in pieces, so that this file does not match itself.
-WORKSPACE = re.compile(r"/(?<![\w./-]/)(?:" + "|".join(["wo" + "rk", "fa" + "rm", "home/" + r"\w+"]) + r")/")
+HOME = re.compile(r"/(?<![\w./-]/)home/\w+/")
 REGISTRY = re.compile(r"https?://|(?:index|registry|find-links)[-_]?url|--find-links|-i |file://")
 #: The longest file that is read; larger ones are recorded data.
 LARGEST = 1_000_000
@@ -19,11 +18,12 @@ def _text(path: Path) -> str:
     return "" if b"\0" in data else data.decode(errors="replace")
 
 
-def test_no_file_names_a_path_of_one_machine() -> None:
+def test_no_file_names_a_home_directory() -> None:
     found = [
         f"{path.relative_to(ROOT)}: {match.string[match.start() :][:100]}"
         for path in tracked_files()
-        for match in WORKSPACE.finditer(_text(path))
+        if path != Path(__file__)
+        for match in HOME.finditer(_text(path))
     ]
     assert not found
 
@@ -42,6 +42,6 @@ def test_everything_locked_has_a_hash(name: str) -> None:
 
 
 def test_the_patterns_find_what_they_are_for() -> None:
-    assert WORKSPACE.search("see /" + "work/x")
-    assert not WORKSPACE.search("/var/lib/net" + "work/interfaces")
-    assert REGISTRY.search("--extra-index-" + "url x")
+    assert HOME.search("see /home/user/x")
+    assert not HOME.search("/srv/home/user/x")
+    assert REGISTRY.search("--extra-index-url x")

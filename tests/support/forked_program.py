@@ -1,25 +1,37 @@
-"""``nanny-ops`` and ``nanny-agent``, forked from a process that has imported them, which saves most of a start's CPU.
+"""``nanny-ops`` and ``nanny-agent``, forked from a process that has imported them.
 
-Each is still a process of its own that can be killed. A fork cannot show start-up time, memory, or an import that is
-missing, and ``/proc`` has the command line and environment of its parent.
+Tests start hundreds of these programs, and importing takes seconds of CPU at each start: without forks the suite would
+not fit into CI. Each is still a process of its own that can be killed. A fork cannot show start-up time, memory, or
+an import that is missing, and ``/proc`` has the command line and environment of its parent.
 """
 
 import faulthandler
 import importlib
 import multiprocessing.connection
 import os
+import secrets
 import subprocess
 import sys
 import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from argon2 import PasswordHasher
+from argon2.profiles import CHEAPEST
+
 from nanny_ops.cli import launch
+from nanny_ops.control.accounts import users
 from tests.support.tiers import is_full
 
 BIN = Path(sys.executable).parent
+#: The programs, and what they import only when they need it.
+PRELOADED = (
+    *("nanny_ops.cli.operator.main", "nanny_ops.cli.operator.server.serve", "nanny_ops.cli.node.main"),
+    *("tests.support.routers", "uvloop", "uvicorn.protocols.http.httptools_impl", "httpcore"),
+    *("sqlalchemy.dialects.sqlite", "sqlalchemy.dialects.postgresql", "psycopg"),
+)
 _CONTEXT = multiprocessing.get_context("forkserver")
-_CONTEXT.set_forkserver_preload([__name__, "tests.support.preloaded"])
+_CONTEXT.set_forkserver_preload([__name__, *PRELOADED])
 #: An exit code can be read once, and each start reads those of all other children: a second thread would get 255.
 _REAPING = threading.Lock()
 
@@ -66,6 +78,9 @@ def _main(argv: list[str], env: dict[str, str], log_file: Path) -> None:
         os.dup2(log.fileno(), sys.stdout.fileno())
         os.dup2(log.fileno(), sys.stderr.fileno())
     faulthandler.enable()  # or a crash in an extension leaves nothing in the log
+    # At their real cost, each new account and each sign-in with an unknown name takes a fifth of a second.
+    users._hasher = PasswordHasher.from_parameters(CHEAPEST)
+    users._NOBODY = users.hash_password(secrets.token_hex())
     if "STEP_GATE" in env:
         importlib.import_module("tests.step_gate.sitecustomize")
     sys.argv = [str(BIN / argv[0]), *argv[1:]]

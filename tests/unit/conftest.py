@@ -11,9 +11,7 @@ from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
 
 from nanny_ops.control.accounts import users
-from nanny_ops.control.db import engine
 from tests.support.memory_disk import in_memory
-from tests.unit.control.statement_cache import create_sharing_engine
 
 CHEAP = PasswordHasher.from_parameters(CHEAPEST)
 
@@ -24,14 +22,6 @@ def cheap_passwords() -> Iterator[None]:
     # Not the fixture monkeypatch, which would then be undone only after all other fixtures have ended.
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(users, "_hasher", CHEAP)
-        yield
-
-
-@pytest.fixture(scope="module", autouse=True)
-def shared_statements() -> Iterator[None]:
-    """Compile each SQL statement once, not once for each test; other tiers in this process are not affected."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(engine, "create_engine", create_sharing_engine)
         yield
 
 

@@ -23,12 +23,6 @@ BIN = Path(sys.executable).parent
 PATIENCE = 280
 
 
-def quick_start(home: Path) -> dict[str, str]:
-    """Return the variables with which Ansible starts cheaply; bytecode is kept below ``home``."""
-    (home / "bytecode").mkdir(exist_ok=True)
-    return {"PYTHONPATH": str(Path(__file__).parent / "quick_start"), "ZIP_BYTECODE": str(home / "bytecode")}
-
-
 @dataclass(frozen=True)
 class Told:
     """What one task told on one host."""
@@ -75,7 +69,6 @@ class Ansible:
         kept = {name: os.environ[name] for name in ("LANG", "TMPDIR") if name in os.environ}
         told = {
             **kept,
-            **quick_start(self.home),
             "PATH": f"{BIN}:/usr/bin:/bin",
             "HOME": str(self.home),
             "LC_ALL": "C.UTF-8",

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.collection.conftest import quick_start
 from tests.support.tree import ROOT
 
 ROLES = {
@@ -73,7 +72,6 @@ def test_the_token_is_ended(
     home, told = collections.parent, collections.parent / "told"
     (home / "site.json").write_text(json.dumps({"all": {"children": groups, "vars": {"told": str(told)}}}))
     environ = {
-        **quick_start(home.parent),
         "PATH": os.environ["PATH"],
         "HOME": str(home),
         "LC_ALL": "C.UTF-8",
