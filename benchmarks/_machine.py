@@ -18,7 +18,7 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.archive import unpack
 from release.wheel import MACHINES, architecture
 from release.wheelhouse import build
-from tests.machines.tls_door import TlsDoor
+from tests.support.machines.tls_proxy import TlsProxy
 
 KIB = 1024
 #: Has the helper started and keeps it busy with one verb.
@@ -53,15 +53,15 @@ def machine_with_agent(port: int, token: str, pve: dict[str, str]) -> Iterator[S
     """Install the agent, give it an identity and settings, and start its units."""
     with contextlib.ExitStack() as stack:
         place = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="nanny-bench-")))
-        house = build("9.0.0", 1_760_000_000, place, MACHINES[architecture()])
+        wheelhouse = build("9.0.0", 1_760_000_000, place, MACHINES[architecture()])
         image = machine_image(cache_dir(dict(os.environ)), "trixie")
         machine = stack.enter_context(SystemdMachine(image, place / "machine"))
-        door = stack.enter_context(TlsDoor(machine.host_address, lambda: port))
-        unpack(house, place / "house")
-        machine.put(place / "house", "/root/house")
-        machine.must("/root/house/install.sh", "--service", timeout=180)
-        settings = {"url": door.url, "ca_file": "/etc/nanny-ops/ca.pem"}
-        _write(machine, "/etc/nanny-ops/ca.pem", door.ca_pem.decode())
+        proxy = stack.enter_context(TlsProxy(machine.host_address, lambda: port))
+        unpack(wheelhouse, place / "wheelhouse")
+        machine.put(place / "wheelhouse", "/root/wheelhouse")
+        machine.must("/root/wheelhouse/install.sh", "--service", timeout=180)
+        settings = {"url": proxy.url, "ca_file": "/etc/nanny-ops/ca.pem"}
+        _write(machine, "/etc/nanny-ops/ca.pem", proxy.ca_pem.decode())
         if pve:
             address = urlsplit(pve["NANNY_AGENT_PVE_URL"])
             own = stack.enter_context(_forwarded(machine.host_address, address.port or 443))

@@ -17,8 +17,8 @@ from benchmarks._process import cpu_seconds
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.console.shared_read import CACHE_SECONDS
 from nanny_ops.control.settings import Settings
-from nanny_ops.lab import browser
 from nanny_ops.protocol.clock import now
+from tests.support import browser
 
 GUESTS = "/console/guests"
 ROUNDS, CONSOLES = 7, 50

@@ -31,7 +31,7 @@ from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.package import build
 from release.wheel import architecture
-from tests.machines.tls_door import TlsDoor
+from tests.support.machines.tls_proxy import TlsProxy
 
 COLLECTIONS = Path(__file__).parent.parent / "ansible" / "collections"
 #: Most tasks that a host may have to do where nothing is to be done.
@@ -115,18 +115,18 @@ def admit(machine: SystemdMachine, key: Path) -> None:
     machine.must("chmod", "600", "/root/.ssh/authorized_keys")
 
 
-def node(machine: SystemdMachine, door: TlsDoor, **more: Any) -> dict[str, Any]:
+def node(machine: SystemdMachine, proxy: TlsProxy, **more: Any) -> dict[str, Any]:
     """Return Ansible's variables for a node."""
     return {
         "ansible_host": machine.address,
-        "agent_url": door.url,
-        "agent_ca_certificate": door.ca_pem.decode(),
+        "agent_url": proxy.url,
+        "agent_ca_certificate": proxy.ca_pem.decode(),
         **more,
     }
 
 
 @contextlib.contextmanager
-def machines(plane: Plane, place: Path, key: Path, count: int) -> Iterator[list[tuple[SystemdMachine, TlsDoor]]]:
+def machines(plane: Plane, place: Path, key: Path, count: int) -> Iterator[list[tuple[SystemdMachine, TlsProxy]]]:
     """Boot machines that let the controller in and reach the control plane."""
     image = machine_image(cache_dir(dict(os.environ)), "bookworm")
     port = int(plane.url.rpartition(":")[2])
@@ -135,7 +135,7 @@ def machines(plane: Plane, place: Path, key: Path, count: int) -> Iterator[list[
         for number in range(count):
             machine = stack.enter_context(SystemdMachine(image, place / f"m{number}", hostname=f"pve{number}"))
             admit(machine, key)
-            made.append((machine, stack.enter_context(TlsDoor(machine.host_address, lambda: port))))
+            made.append((machine, stack.enter_context(TlsProxy(machine.host_address, lambda: port))))
         yield made
 
 
@@ -180,11 +180,13 @@ def measure(plane: Plane, place: Path, real: int, simulated: int, forks: int) ->
     own = controller(plane, place, forks)
     same = {"agent_package": str(own.package), "ansible_python_interpreter": "/usr/bin/python3"}
     with machines(plane, place, own.key, real + 1) as made:
-        hosts = {host.hostname: node(host, door, **same) for host, door in made[:real]}
+        hosts = {host.hostname: node(host, proxy, **same) for host, proxy in made[:real]}
         few = own.run(hosts)
-        crowd, door = made[real]
+        crowd, proxy = made[real]
         ports = _nodes.settle(crowd, own.package, simulated, place)
-        nodes = {f"node{port}": node(crowd, door, **same, ansible_port=port, agent_healthy_seconds=0) for port in ports}
+        nodes = {
+            f"node{port}": node(crowd, proxy, **same, ansible_port=port, agent_healthy_seconds=0) for port in ports
+        }
         many = own.run(nodes)
         trusted(plane, real + simulated, own.environ)
         still, quiet = own.run(hosts), own.run(nodes)

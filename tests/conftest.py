@@ -1,11 +1,13 @@
-"""What every test may use: the row record, and a throwaway PostgreSQL server."""
+"""What every test may use: a throwaway PostgreSQL server, a browser, labs, and the control plane's app."""
 
 import contextlib
 import getpass
 import os
+import shlex
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -13,7 +15,9 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from playwright.sync_api import Browser, Page
 
+from tests.support import browser, without_netlink
 from tests.support.memory_disk import in_memory
 
 pytest_plugins = ["tests.spec.plugin", "tests.support.tiers"]
@@ -24,6 +28,8 @@ settings.load_profile("unhurried")
 
 #: Seconds the server has to answer after its start.
 POSTGRES_START = 30
+#: Pages of tests are gone before optimizing their scripts in the background pays.
+SHORT_LIVED = "--js-flags=--no-maglev --no-turbofan --single-threaded"
 
 
 @pytest.fixture(scope="session")
@@ -99,3 +105,27 @@ def _end(server: "subprocess.Popen[bytes]") -> None:
     except subprocess.TimeoutExpired:
         server.kill()
         server.wait(15)
+
+
+@pytest.fixture(scope="module")
+def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
+    """Return the browser of this module. Skips where there is none; with CI=true that is a failure.
+
+    Playwright occupies the event loop of the thread, so a module that uses it has no asynchronous tests.
+    """
+    if (program := browser.find()) is None:
+        pytest.fail(browser.MISSING) if os.environ.get("CI") == "true" else pytest.skip(browser.MISSING)
+    wrapper = tmp_path_factory.mktemp("browser") / "chromium"
+    command = shlex.join([sys.executable, "-I", without_netlink.__file__, program])
+    wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+    wrapper.chmod(0o700)
+    with browser.launch(SHORT_LIVED, program=str(wrapper)) as running:
+        yield running
+
+
+@pytest.fixture
+def tab(chromium: Browser) -> Iterator[Page]:
+    """Return an empty tab with cookies of its own."""
+    with chromium.new_context() as context:
+        context.set_default_timeout(browser.PATIENCE)
+        yield context.new_page()

@@ -10,7 +10,7 @@ driver:
     - -o ControlMaster=auto
     - -o ControlPersist=15s
     - -o IdentitiesOnly=yes
-    - -o UserKnownHostsFile=${MOLECULE_EPHEMERAL_DIRECTORY}/yard/known_hosts
+    - -o UserKnownHostsFile=${MOLECULE_EPHEMERAL_DIRECTORY}/testbed/known_hosts
     - -o StrictHostKeyChecking=yes
 ansible:
   cfg:
@@ -34,23 +34,24 @@ provisioner:
     group_vars:
       all:
         # Whether a control plane serves on this host; a scenario that tests one switches it off.
-        yard_control_plane: true
-        yard: "{{ lookup('ansible.builtin.file', molecule_ephemeral_directory ~ '/yard/yard.json') | from_json }}"
+        testbed_control_plane: true
+        testbed: "{{ lookup('ansible.builtin.file', testbed_file) | from_json }}"
+        testbed_file: "{{ molecule_ephemeral_directory }}/testbed/testbed.json"
         # How modules of the collection reach it: module_defaults of the group nanny.ops.nanny.
-        yard_access:
-          url: "{{ yard.control_plane.url }}"
-          token: "{{ lookup('ansible.builtin.file', yard.control_plane.token_file) }}"
-          ca_file: "{{ yard.control_plane.ca_file }}"
+        testbed_access:
+          url: "{{ testbed.control_plane.url }}"
+          token: "{{ lookup('ansible.builtin.file', testbed.control_plane.token_file) }}"
+          ca_file: "{{ testbed.control_plane.ca_file }}"
         # The agent's packages that tasks/agent_package.yml has built, by version.
         agent_versions: []
         agent_debs: >-
           {% set found = {} %}{% for version in agent_versions %}{% set _ = found.update({version:
           query('ansible.builtin.fileglob', molecule_ephemeral_directory ~ '/packages/' ~ version ~ '/*.deb') | first
           | default('')}) %}{% endfor %}{{ found }}
-        agent_url: "{{ yard.control_plane.url }}"
-        agent_ca_certificate: "{{ lookup('ansible.builtin.file', yard.control_plane.ca_file) }}"
-        agent_operator_token: "{{ yard_access.token }}"
-        agent_operator_ca_file: "{{ yard_access.ca_file }}"
+        agent_url: "{{ testbed.control_plane.url }}"
+        agent_ca_certificate: "{{ lookup('ansible.builtin.file', testbed.control_plane.ca_file) }}"
+        agent_operator_token: "{{ testbed_access.token }}"
+        agent_operator_ca_file: "{{ testbed_access.ca_file }}"
 scenario:
   test_sequence:
     - destroy

@@ -15,7 +15,7 @@ from benchmarks.agent_footprint import token_text
 from nanny_ops.errors import MachineError
 from nanny_ops.protocol.diagnosis import Diagnosis
 from nanny_ops.protocol.investigation import DEFAULT_TIMEOUT, MAX_TIMEOUT
-from tests.machines.tls_door import TlsDoor
+from tests.support.machines.tls_proxy import TlsProxy
 
 Investigator = Callable[[Node, Scenario], contextlib.AbstractContextManager[Callable[[], Diagnosis]]]
 AGENT = str(BIN / "nanny-agent")
@@ -35,7 +35,7 @@ def by_control_plane(node: Node, scenario: Scenario) -> Iterator[Callable[[], Di
     with (
         control_plane() as plane,
         httpx.Client(base_url=plane.url, timeout=START) as client,
-        TlsDoor(node.host_address, lambda: client.base_url.port) as proxy,
+        TlsProxy(node.host_address, lambda: client.base_url.port) as proxy,
     ):
         login = client.post("/api/auth/login", json={"email": EMAIL, "password": plane.password}).raise_for_status()
         client.headers["Authorization"] = f"Bearer {login.json()['access_token']}"
@@ -46,7 +46,7 @@ def by_control_plane(node: Node, scenario: Scenario) -> Iterator[Callable[[], Di
         yield lambda: _investigate(client, {"agent_id": agent.agent_id, "issue": scenario.question, "vmid": vmid})
 
 
-def _start_agent(node: Node, proxy: TlsDoor, token: str) -> None:
+def _start_agent(node: Node, proxy: TlsProxy, token: str) -> None:
     settings = [f"--setenv=NANNYAPI_URL={proxy.url}"]
     for name, content in (("TOKEN_PATH", token.encode()), ("CA_FILE", proxy.ca_pem)):
         path = f"/root/{name.lower()}"

@@ -13,10 +13,10 @@ from benchmarks._diagnose.scenario import Scenario
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.image import must
-from nanny_ops.lab.machine_lab import MachineLab
-from nanny_ops.lab.machine_power import CODE, GUEST_IMAGE, PLACE
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.run import run
+from tests.support.machines.machine_lab import MachineLab
+from tests.support.machines.machine_power import CODE, GUEST_IMAGE, PLACE
 
 FOLDER = Path(__file__).parent
 PACKAGE = FOLDER.parents[1] / "nanny_ops"

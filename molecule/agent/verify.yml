@@ -113,9 +113,9 @@
 
     - name: Get the agent from the control plane
       nanny.ops.agent_info:
-        url: "{{ yard_access.url }}"
-        token: "{{ yard_access.token }}"
-        ca_file: "{{ yard_access.ca_file }}"
+        url: "{{ testbed_access.url }}"
+        token: "{{ testbed_access.token }}"
+        ca_file: "{{ testbed_access.ca_file }}"
       delegate_to: localhost
       register: known
 

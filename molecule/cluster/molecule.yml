@@ -21,8 +21,8 @@ provisioner:
     group_vars:
       all:
         # The control plane is one of the machines; those with lab: true simulate this release of Proxmox VE.
-        yard_control_plane: false
-        yard_proxmox: "9.2"
+        testbed_control_plane: false
+        testbed_proxmox: "9.2"
         site_ca_file: "{{ molecule_ephemeral_directory }}/ca.pem"
         plane_version: 9.0.0
         control_plane_wheelhouse: "{{ molecule_ephemeral_directory }}/wheelhouse/nanny-ops-{{ plane_version }}.tar"
@@ -34,8 +34,8 @@ provisioner:
         proxmox_access_look: [backup_age]
         proxmox_access_jobs: [snapshots, power]
         proxmox_access_token_days: 90
-        proxmox_access_api_user: "{{ yard.proxmox.user }}"
-        proxmox_access_api_token_id: "{{ yard.proxmox.token_id }}"
-        proxmox_access_api_token_secret: "{{ lookup('ansible.builtin.file', yard.proxmox.secret_file) }}"
+        proxmox_access_api_user: "{{ testbed.proxmox.user }}"
+        proxmox_access_api_token_id: "{{ testbed.proxmox.token_id }}"
+        proxmox_access_api_token_secret: "{{ lookup('ansible.builtin.file', testbed.proxmox.secret_file) }}"
         # Which container is on which node; 201 is a simulated virtual machine.
         containers: {pve1: 101, pve2: 102, pve3: 103}

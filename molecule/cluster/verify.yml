@@ -13,7 +13,7 @@
     - name: Save the connection options for modules
       ansible.builtin.set_fact:
         operator:
-          url: "https://{{ yard.machines.plane.address }}:8443"
+          url: "https://{{ testbed.machines.plane.address }}:8443"
           token: "{{ control_plane_token.token }}"
           ca_file: "{{ site_ca_file }}"
       no_log: true

@@ -12,7 +12,7 @@ provisioner:
   inventory:
     group_vars:
       all:
-        yard_control_plane: false
+        testbed_control_plane: false
         version_before: 9.0.0
         version_after: 9.0.1
         given: "{{ molecule_ephemeral_directory }}/given"

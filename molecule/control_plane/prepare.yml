@@ -27,7 +27,7 @@
           - make
           - --directory={{ given }}
           - --group=root
-          - --name={{ yard.machines.debian13.address }}
+          - --name={{ testbed.machines.debian13.address }}
           - --name=127.0.0.1
         creates: "{{ given }}/cert.pem"
 

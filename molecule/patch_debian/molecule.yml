@@ -21,14 +21,14 @@ provisioner:
         hosts:
           ct101:
             ansible_connection: community.proxmox.proxmox_pct_remote
-            ansible_host: "{{ yard.machines.debian13.address }}"
+            ansible_host: "{{ testbed.machines.debian13.address }}"
             ansible_user: root
-            ansible_private_key_file: "{{ yard.key_file }}"
+            ansible_private_key_file: "{{ testbed.key_file }}"
             ansible_host_key_checking: false # this connection knows the keys of ~/.ssh alone
             proxmox_vmid: 101
     group_vars:
       all:
-        yard_control_plane: false
+        testbed_control_plane: false
     host_vars:
       debian12:
         patch_holds:

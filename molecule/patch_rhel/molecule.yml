@@ -10,7 +10,7 @@ provisioner:
   inventory:
     group_vars:
       all:
-        yard_control_plane: false
+        testbed_control_plane: false
         # Changed by queries: counters of rpm, dnf's list of names for completion, zypper's id of an installation.
         files_without:
           - /var/lib/rpm/rpmdb.sqlite-shm

@@ -5,14 +5,14 @@
   connection: local
   gather_facts: false
   vars:
-    yard_directory: "{{ molecule_ephemeral_directory }}/yard"
-    yard_kind: "{{ lookup('ansible.builtin.env', 'NANNY_MOLECULE_MACHINES') | default('nspawn', true) }}"
+    testbed_directory: "{{ molecule_ephemeral_directory }}/testbed"
+    testbed_kind: "{{ lookup('ansible.builtin.env', 'NANNY_MOLECULE_MACHINES') | default('nspawn', true) }}"
   tasks:
     - name: Create the machines
-      ansible.builtin.include_tasks: tasks/machines/{{ yard_kind }}.yml
+      ansible.builtin.include_tasks: tasks/machines/{{ testbed_kind }}.yml
 
     - name: Write Molecule's instance configuration
       ansible.builtin.copy:
-        content: "{{ yard_instances | to_nice_yaml }}"
+        content: "{{ testbed_instances | to_nice_yaml }}"
         dest: "{{ molecule_instance_config }}"
         mode: "0600"

@@ -5,11 +5,11 @@
   connection: local
   gather_facts: false
   vars:
-    yard_directory: "{{ molecule_ephemeral_directory }}/yard"
-    yard_kind: "{{ lookup('ansible.builtin.env', 'NANNY_MOLECULE_MACHINES') | default('nspawn', true) }}"
+    testbed_directory: "{{ molecule_ephemeral_directory }}/testbed"
+    testbed_kind: "{{ lookup('ansible.builtin.env', 'NANNY_MOLECULE_MACHINES') | default('nspawn', true) }}"
   tasks:
     - name: Remove the machines
-      ansible.builtin.include_tasks: tasks/machines/{{ yard_kind }}_gone.yml
+      ansible.builtin.include_tasks: tasks/machines/{{ testbed_kind }}_gone.yml
 
     # The next run must build from its own tree, with certificates for its own machines.
     - name: Find the scenario's build artifacts

@@ -4,9 +4,9 @@
   gather_facts: false
   module_defaults:
     group/nanny.ops.nanny:
-      url: "{{ yard_access.url }}"
-      token: "{{ yard_access.token }}"
-      ca_file: "{{ yard_access.ca_file }}"
+      url: "{{ testbed_access.url }}"
+      token: "{{ testbed_access.token }}"
+      ca_file: "{{ testbed_access.ca_file }}"
   tasks:
     - name: Order a dry run from the previous version
       nanny.ops.operation:

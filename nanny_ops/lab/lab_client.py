@@ -15,7 +15,7 @@ from urllib.parse import quote, urlencode
 from nanny_ops.lab.command_line import Refused
 
 #: The file in the lab's directory with the address of this port.
-FILE = "door.json"
+FILE = "access.json"
 #: Header with the node on which the simulated program runs.
 NODE_HEADER = "X-Lab-Node"
 #: Prefixes of the paths that are not part of Proxmox VE's API, and the header that they require.

@@ -26,8 +26,6 @@ BROUGHT = {"fastapi": {"starlette"}, "jinja2": {"markupsafe"}, "pydantic": {"pyd
 #: Files, or functions in them, that are used only where another library is, too.
 LOADED_BY = {
     "nanny_ops/lab/pytest_plugin.py": "pytest",
-    # For tests, benchmarks and screenshots, which need the extra "test".
-    "nanny_ops/lab/browser.py": "playwright",
     # Run by the system's Python.
     "nanny_ops/machine/ebpf/bcc_runner.py": "bcc",
     # Imported where a playbook is run or looked at, which needs the extra "ansible".

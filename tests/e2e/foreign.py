@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from nanny_ops.lab import pacman_repository, rpm_repository
 from nanny_ops.lab.lxc import Container
-from nanny_ops.lab.sample_packages import SamplePackage
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
+from tests.support.machines import pacman_repository, rpm_repository
+from tests.support.machines.sample_packages import SamplePackage
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.lab.image import cache_dir
-from nanny_ops.lab.manager_image import manager_image
-from nanny_ops.lab.tree import tree_hash
 from tests.e2e.foreign import APK, Foreign
 from tests.support.lab_fixtures import need_real_containers
+from tests.support.machines.manager_image import manager_image
+from tests.support.machines.tree import tree_hash
 
 pytestmark = pytest.mark.lxc
 

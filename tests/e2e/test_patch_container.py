@@ -7,8 +7,8 @@ import pytest
 
 from nanny_ops.lab.apt_repository import INSTALLED, OFFERED
 from nanny_ops.lab.deb import Deb
-from nanny_ops.lab.file_tree import differences, snapshot
 from tests.e2e.site import Site
+from tests.support.machines.file_tree import differences, snapshot
 
 pytestmark = pytest.mark.lxc
 

@@ -33,11 +33,11 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
-from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
+from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.fakes.simulated_fleet import Job, Machine, SimulatedFleet
 from tests.unit.control.batch_site import TEAM
 

@@ -11,12 +11,12 @@ from nanny_ops.lab import demo_guest
 from nanny_ops.lab.apt_repository import OFFERED
 from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
 from nanny_ops.lab.machine_image import machine_image
-from nanny_ops.lab.tree import tree_hash
 from nanny_ops.machine.packages.note import Notes, read
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
 from tests.support.lab_fixtures import need_real_containers
+from tests.support.machines.tree import tree_hash
 from tests.support.tiers import is_full
 
 ALL = sorted(deb.name for deb in OFFERED)

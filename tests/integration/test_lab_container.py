@@ -13,9 +13,9 @@ from nanny_ops.lab.apt_repository import INSTALLED, OFFERED
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.state.storage import Storage
-from nanny_ops.lab.tree import tree_hash
 from nanny_ops.machine.run import ProcessResult, run
 from tests.support.lab_fixtures import real_lab
+from tests.support.machines.tree import tree_hash
 from tests.support.processes import TIME_LIMIT
 
 __all__ = ["real_lab"]

@@ -29,10 +29,10 @@ class Line(ThreadingHTTPServer):
 
     def __init__(self, treat: Treat, size: int = len(CONTENT)) -> None:
         self.treat, self.size, self.begun = treat, size, list[int]()
-        super().__init__(("127.0.0.1", 0), Door)
+        super().__init__(("127.0.0.1", 0), Handler)
 
 
-class Door(BaseHTTPRequestHandler):
+class Handler(BaseHTTPRequestHandler):
     """One answer."""
 
     server: Line

@@ -20,7 +20,7 @@ from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
 from tests.machines.disk_image import TOKEN, DiskImage
 from tests.machines.playbook import COLLECTIONS, Controller
-from tests.machines.tls_door import TlsDoor
+from tests.support.machines.tls_proxy import TlsProxy
 from tests.support.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
@@ -42,7 +42,7 @@ class OrderSession:
 
     image: DiskImage
     machine: SystemdMachine
-    door: TlsDoor
+    proxy: TlsProxy
     variables: dict[str, Any]
     environ: dict[str, str]
     key: Path
@@ -74,13 +74,13 @@ def session(tmp_path: Path, plane: Server) -> Iterator[OrderSession]:
     with (
         DiskImage(tmp_path / "disk") as disk,
         SystemdMachine(image, tmp_path / "machine", hostname="pve1") as machine,
-        TlsDoor(machine.host_address, lambda: plane.port, heard=heard) as door,
+        TlsProxy(machine.host_address, lambda: plane.port, heard=heard) as proxy,
         sign_in(plane, "admin") as admin,
     ):
         controller.admit("pve1", machine)
         token = admin.post("/api/tokens", json={"name": "rollout", "scopes": ["read", "enrol", "admin"]}).json()
         authority = tmp_path / "ca.pem"
-        authority.write_bytes(door.ca_pem)
+        authority.write_bytes(proxy.ca_pem)
         (disk.place / "tmp").mkdir()
         environ = {
             "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin",
@@ -97,11 +97,11 @@ def session(tmp_path: Path, plane: Server) -> Iterator[OrderSession]:
         }
         variables = {
             "agent_package": str(build("9.0.0", 1_760_000_000, tmp_path, architecture())),
-            "agent_url": door.url,
-            "agent_ca_certificate": door.ca_pem.decode(),
+            "agent_url": proxy.url,
+            "agent_ca_certificate": proxy.ca_pem.decode(),
             "agent_settings": {"metrics_interval": 5},
         }
-        yield OrderSession(disk, machine, door, variables, environ, controller.key)
+        yield OrderSession(disk, machine, proxy, variables, environ, controller.key)
 
 
 def test_two_ways_of_enrolment_leave_no_secret_in_any_block(session: OrderSession) -> None:
@@ -111,7 +111,7 @@ def test_two_ways_of_enrolment_leave_no_secret_in_any_block(session: OrderSessio
     said = (session.image.place / "said").read_text()
     assert said.count("Register the machine with that token") >= 1
     assert said.count("Approve the code with the operator's token") >= 1
-    secrets = {found.group() for found in TOKEN.finditer(bytes(session.door.heard or b""))}
+    secrets = {found.group() for found in TOKEN.finditer(bytes(session.proxy.heard or b""))}
     kinds = {kind: sum(one.startswith(kind) for one in secrets) for kind in (b"nop_", b"nsk_", b"eyJ")}
     assert min(kinds.values()) >= 1, f"what was handed out was not heard: {kinds}"
     assert session.environ["NANNY_OPS_TOKEN"].encode() in secrets

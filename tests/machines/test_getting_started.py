@@ -17,11 +17,11 @@ import pytest
 
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.systemd_machine import SystemdMachine
-from nanny_ops.lab.testbed import Testbed
-from nanny_ops.lab.testbed_plan import MachinePlan, TestbedPlan
 from tests.machines.admin_terminal import Answer, Terminal
 from tests.machines.conftest import need_machines
 from tests.machines.documented_commands import CLONE, Command, pattern, read
+from tests.support.molecule.testbed import Testbed
+from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
 from tests.support.tiers import SUITES
 from tests.support.tree import ROOT
 

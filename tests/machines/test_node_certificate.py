@@ -10,10 +10,10 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.lab import ADMIN_TOKEN
 from nanny_ops.lab.machine_image import machine_image
-from nanny_ops.lab.machine_lab import MachineLab
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from tests.machines.agent_node import PYTHON, AgentNode
 from tests.machines.conftest import need_machines
+from tests.support.machines.machine_lab import MachineLab
 from tests.support.tiers import SUITES
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]

@@ -12,15 +12,15 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.lab.file_tree import differences, of_system
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.source import version_of
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
-from tests.machines.tls_door import TlsDoor
 from tests.support.built import built_package
+from tests.support.machines.file_tree import differences, of_system
+from tests.support.machines.tls_proxy import TlsProxy
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
@@ -53,7 +53,7 @@ class Node:
 
     machine: SystemdMachine
     packages: dict[str, Path]
-    door: TlsDoor
+    proxy: TlsProxy
     operator: httpx.Client
     admin: httpx.Client
     before: dict[str, str]
@@ -114,13 +114,13 @@ def node(
     image = machine_image(cache_dir(dict(os.environ)), request.param)
     with (
         SystemdMachine(image, tmp_path_factory.mktemp(request.param), hostname=f"node-{request.param}") as machine,
-        TlsDoor(machine.host_address, lambda: plane.port) as door,
+        TlsProxy(machine.host_address, lambda: plane.port) as proxy,
         sign_in(plane, "operator") as operator,
         sign_in(plane, "admin") as admin,
     ):
         machine.must("mkdir", "/etc/pve")  # as on a node, where a group may read what is below
         python = machine.must("python3", "-c", DISTRIBUTIONS)
-        yield Node(machine, packages, door, operator, admin, of_system(machine.rootfs), python)
+        yield Node(machine, packages, proxy, operator, admin, of_system(machine.rootfs), python)
 
 
 def test_it_installs_without_internet_beside_an_untouched_python(node: Node) -> None:
@@ -147,9 +147,9 @@ def test_without_an_identity_nothing_fails_and_nothing_is_tried_again(node: Node
 def test_it_registers_with_a_token_and_reports(node: Node) -> None:
     answer = node.admin.post("/api/enrollment-tokens", json={"name": node.machine.hostname})
     assert answer.status_code == 201, answer.text
-    node.write("/etc/nanny-ops/ca.pem", node.door.ca_pem)
+    node.write("/etc/nanny-ops/ca.pem", node.proxy.ca_pem)
     shipped = node.machine.must("cat", "/etc/nanny-ops/agent.toml")
-    settings = f'url = "{node.door.url}"\nca_file = "/etc/nanny-ops/ca.pem"\nmetrics_interval = 5\n'
+    settings = f'url = "{node.proxy.url}"\nca_file = "/etc/nanny-ops/ca.pem"\nmetrics_interval = 5\n'
     node.write("/etc/nanny-ops/agent.toml", shipped + settings)
     node.write("/etc/nanny-ops/policy.toml", POLICY)
     node.write("/root/token", answer.json()["token"])

@@ -11,7 +11,6 @@ import pytest
 
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.deb import build as build_deb
-from nanny_ops.lab.file_tree import SSH_PATHS, differences, of_system
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
@@ -21,8 +20,9 @@ from release.wheelhouse import build as build_wheelhouse
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
 from tests.machines.playbook import Controller, Play
-from tests.machines.tls_door import TlsDoor
 from tests.support.built import EPOCH
+from tests.support.machines.file_tree import SSH_PATHS, differences, of_system
+from tests.support.machines.tls_proxy import TlsProxy
 from tests.support.tiers import SUITES
 from tests.support.tree import ROOT
 
@@ -78,17 +78,17 @@ def site(
     image = machine_image(cache_dir(dict(os.environ)), request.param)
     with (
         SystemdMachine(image, home, hostname=f"node-{request.param}") as machine,
-        TlsDoor(machine.host_address, lambda: plane.port) as door,
+        TlsProxy(machine.host_address, lambda: plane.port) as proxy,
         sign_in(plane, "admin") as admin,
     ):
         token = admin.post("/api/tokens", json={"name": request.param, "scopes": ["read", "enrol", "admin"]}).json()
         authority = home / "ca.pem"
-        authority.write_bytes(door.ca_pem)
+        authority.write_bytes(proxy.ca_pem)
         controller = Controller(home, {"NANNY_OPS_TOKEN": token["token"], "NANNY_OPS_CA_FILE": str(authority)})
         controller.admit(machine.hostname, machine)
         variables = {
-            "agent_url": door.url,
-            "agent_ca_certificate": door.ca_pem.decode(),
+            "agent_url": proxy.url,
+            "agent_ca_certificate": proxy.ca_pem.decode(),
             "agent_policy": {"modes": ["dry-run", "apply"], "targets": ["host", 101], "dry_runs_anytime": True},
             "agent_settings": {"metrics_interval": 5},
             "agent_pve_token": "nanny@pve!agent=00000000-0000-0000-0000-000000000000",

@@ -26,8 +26,8 @@ from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.integration.control.test_playbook_api import order
 from tests.machines.conftest import need_machines
 from tests.machines.disk_image import TOKEN, DiskImage
-from tests.machines.tls_door import TlsDoor
 from tests.support.built import EPOCH
+from tests.support.machines.tls_proxy import TlsProxy
 from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import SUITES
 
@@ -51,7 +51,7 @@ class Site:
     boss: httpx.Client
     release: str
     package: str
-    door: TlsDoor
+    proxy: TlsProxy
     disk: DiskImage
 
     def asked(self, **variables: Any) -> dict[str, Any]:
@@ -59,8 +59,8 @@ class Site:
         key = self.machine.must("cat", "/etc/ssh/ssh_host_ed25519_key.pub").rsplit(" ", 1)[0].strip()
         return {
             "vars": {
-                "agent_url": self.door.url,
-                "agent_ca_certificate": self.door.ca_pem.decode(),
+                "agent_url": self.proxy.url,
+                "agent_ca_certificate": self.proxy.ca_pem.decode(),
                 "agent_settings": {"metrics_interval": 5},
                 "agent_policy": {"operations": ["patch", "reboot"], "modes": ["dry-run", "apply"], "targets": ["host"]},
                 **variables,
@@ -105,13 +105,13 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     with (
         DiskImage(home / "d") as disk,
         SystemdMachine(image, home / "machine", hostname=NODE) as machine,
-        TlsDoor(machine.host_address, lambda: server.port, heard=heard) as door,
+        TlsProxy(machine.host_address, lambda: server.port, heard=heard) as proxy,
     ):
-        (home / "ca.pem").write_bytes(door.ca_pem)
+        (home / "ca.pem").write_bytes(proxy.ca_pem)
         named = {
             "NANNY_PLAYBOOK_SSH_KEY_FILE": str(key),
             "NANNY_PLAYBOOK_DIR": str(own),
-            "NANNY_PLAYBOOK_URL": door.url,
+            "NANNY_PLAYBOOK_URL": proxy.url,
             "NANNY_PLAYBOOK_CA_FILE": str(home / "ca.pem"),
         }
         (disk.place / "tmp").mkdir()
@@ -123,7 +123,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             machine.put(key.with_suffix(".pub"), "/root/.ssh/authorized_keys")
             added = boss.post("/api/releases", content=archive.read_bytes(), timeout=60)
             assert added.status_code == 201, added.text
-            yield Site(server, machine, boss, added.json()["id"], package.name, door, disk)
+            yield Site(server, machine, boss, added.json()["id"], package.name, proxy, disk)
         server.stop()
 
 
@@ -292,7 +292,7 @@ def test_a_reboot_that_nobody_carries_out_is_taken_back(site: Site, tmp_path: Pa
 
 
 def test_no_secret_of_all_this_stands_in_any_block_of_the_control_planes_disk(site: Site) -> None:
-    secrets = {found.group() for found in TOKEN.finditer(bytes(site.door.heard or b""))}
+    secrets = {found.group() for found in TOKEN.finditer(bytes(site.proxy.heard or b""))}
     kinds = {kind: sum(one.startswith(kind) for one in secrets) for kind in (b"nop_", b"nsk_", b"eyJ")}
     assert min(kinds.values()) >= 2, f"what was handed out was not heard: {kinds}"
     (site.disk.place / "deleted").write_bytes(b"nsk_" + b"d" * 43)

@@ -1,4 +1,4 @@
-"""Yards: machines that reach each other and a control plane, kept by a process; nothing is left, however it ends."""
+"""Testbeds: machines that reach each other and a control plane, kept by a process; nothing is left, however it ends."""
 
 import json
 import os
@@ -14,10 +14,11 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.lab import systemd_machine, testbed_keeper
-from nanny_ops.lab.testbed_keeper import OWNER, Process
+from nanny_ops.lab import systemd_machine
 from tests.machines.conftest import need_machines
 from tests.support import processes
+from tests.support.molecule import testbed_keeper
+from tests.support.molecule.testbed_keeper import OWNER, Process
 from tests.support.processes import TIME_LIMIT
 
 # The first one may have to make the images.
@@ -36,15 +37,15 @@ def until(true: Callable[[], object]) -> None:
 
 
 def start(directory: Path, plan: bytes, environ: Mapping[str, str] = os.environ) -> dict[str, Any]:
-    """Have a yard started by a process that ends, as a playbook does; return what it tells of itself."""
-    argv = [sys.executable, "-m", "nanny_ops.lab.testbed_keeper", "start", str(directory)]
+    """Have a testbed started by a process that ends, as a playbook does; return what it tells of itself."""
+    argv = [sys.executable, "-m", "tests.support.molecule.testbed_keeper", "start", str(directory)]
     subprocess.run(argv, input=plan, env=dict(environ), check=True, timeout=900)
     found: dict[str, Any] = json.loads((directory / testbed_keeper.NOTE).read_text())
     return found
 
 
 def left(home: str) -> list[str]:
-    """Return what there still is of a yard: its directory, mounts below it, processes that name it."""
+    """Return what there still is of a testbed: its directory, mounts below it, processes that name it."""
     mounts = [line for line in Path("/proc/self/mounts").read_text().splitlines() if home in line]
     named = [f"process {pid}" for pid, line in processes.contents("cmdline").items() if home.encode() in line]
     return [home] * Path(home).exists() + mounts + named
@@ -52,22 +53,22 @@ def left(home: str) -> list[str]:
 
 def test_machines_reach_each_other_and_a_control_plane(tmp_path: Path) -> None:
     need_machines()
-    yard = start(tmp_path, PLAN)
+    testbed = start(tmp_path, PLAN)
     try:
-        address = yard["machines"]["one"]["address"]
-        port = yard["control_plane"]["url"].rpartition(":")[2]
-        safely = ["-o", "StrictHostKeyChecking=yes", "-o", f"UserKnownHostsFile={yard['known_hosts']}"]
-        ssh = ["ssh", "-i", yard["key_file"], *safely, f"root@{address}", "python3", "-c", f"'{REACH}'"]
+        address = testbed["machines"]["one"]["address"]
+        port = testbed["control_plane"]["url"].rpartition(":")[2]
+        safely = ["-o", "StrictHostKeyChecking=yes", "-o", f"UserKnownHostsFile={testbed['known_hosts']}"]
+        ssh = ["ssh", "-i", testbed["key_file"], *safely, f"root@{address}", "python3", "-c", f"'{REACH}'"]
         for name, number in (("two", "22"), ("host", port)):
             subprocess.run([*ssh, name, number], check=True, timeout=TIME_LIMIT)
-        token = Path(yard["control_plane"]["token_file"]).read_text().strip()
-        trusted = ssl.create_default_context(cafile=yard["control_plane"]["ca_file"])
-        with httpx.Client(base_url=yard["control_plane"]["url"], verify=trusted, timeout=30) as http:
+        token = Path(testbed["control_plane"]["token_file"]).read_text().strip()
+        trusted = ssl.create_default_context(cafile=testbed["control_plane"]["ca_file"])
+        with httpx.Client(base_url=testbed["control_plane"]["url"], verify=trusted, timeout=30) as http:
             told = http.get("/api/agents", headers={"Authorization": f"Bearer {token}"}).raise_for_status()
         assert told.json()["items"] == []
     finally:
         testbed_keeper.stop(tmp_path)
-    assert left(yard["home"]) == []
+    assert left(testbed["home"]) == []
     assert [path.name for path in tmp_path.iterdir()] == [testbed_keeper.LOG]
 
 

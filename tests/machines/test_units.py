@@ -13,7 +13,7 @@ from nanny_ops.lab.deb import Deb
 from nanny_ops.protocol.operation import ENDED
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.agent_node import VMID, AgentNode
-from tests.machines.tls_door import TlsDoor
+from tests.support.machines.tls_proxy import TlsProxy
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 DAEMON, HELPER = "nanny-agent.service", "nanny-agent-helper.service"
@@ -45,7 +45,7 @@ class Site:
     """A machine with its agent, and an operator at its control plane."""
 
     node: AgentNode
-    door: TlsDoor
+    proxy: TlsProxy
     operator: httpx.Client
     admin: httpx.Client
     agent_id: str = ""
@@ -58,8 +58,8 @@ class Site:
         keys = self.operator.get("/api/signing-keys")
         assert keys.status_code == 200, keys.text
         lines = [f"{key['public_key']} {key['origin']}\n" for key in keys.json()]
-        self.node.write("/etc/nanny-ops/ca.pem", self.door.ca_pem.decode())
-        self.node.write("/etc/nanny-ops/agent.toml", SETTINGS.format(url=self.door.url))
+        self.node.write("/etc/nanny-ops/ca.pem", self.proxy.ca_pem.decode())
+        self.node.write("/etc/nanny-ops/agent.toml", SETTINGS.format(url=self.proxy.url))
         self.node.write("/etc/nanny-ops/policy.toml", POLICY)
         self.node.write("/etc/nanny-ops/trusted-keys", "".join(lines))
         self.node.sh("mkdir -p -m 700 /etc/credstore")
@@ -115,11 +115,11 @@ class Site:
 @pytest.fixture(scope="module")
 def opened(node: AgentNode, plane: Server) -> Iterator[Site]:
     with (
-        TlsDoor(node.machine.host_address, lambda: plane.port) as door,
+        TlsProxy(node.machine.host_address, lambda: plane.port) as proxy,
         sign_in(plane, "operator") as operator,
         sign_in(plane, "admin") as admin,
     ):
-        site = Site(node, door, operator, admin)
+        site = Site(node, proxy, operator, admin)
         site.open()
         yield site
         node.machine.run(["systemctl", "disable", "--now", DAEMON])

@@ -20,8 +20,8 @@ from release.wheel import MACHINES, Wheel, architecture
 from release.wheelhouse import manifest, pack, requirements
 from tests.integration.control.conftest import make_server, sign_in
 from tests.machines.conftest import need_machines
-from tests.machines.tls_door import TlsDoor
 from tests.support.built import EPOCH, built_wheelhouse
+from tests.support.machines.tls_proxy import TlsProxy
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
 OLD, NEW, BAD = "9.0.0", "9.0.1", "9.0.2"
@@ -34,9 +34,9 @@ DROP_INS = "/etc/systemd/system/nanny-agent.service.d"
 POLICY = 'operations = ["patch", "update"]\n'
 
 
-def broken(house: Path, folder: Path) -> Path:
+def broken(wheelhouse: Path, folder: Path) -> Path:
     """Return a wheelhouse like another whose agent ends at each start."""
-    unpack(house, folder)
+    unpack(wheelhouse, folder)
     own = next((folder / "wheels").glob("nanny_ops-*.whl"))
     out = io.BytesIO()
     with zipfile.ZipFile(own) as old, zipfile.ZipFile(out, "w") as new:
@@ -92,13 +92,13 @@ class Site:
 
 
 @pytest.fixture(scope="module")
-def houses(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
+def wheelhouses(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
     made = {version: built_wheelhouse(tmp_path_factory, version) for version in (OLD, NEW, BAD)}
     return {**made, BAD: broken(made[BAD], tmp_path_factory.mktemp("wheelhouse") / "bad")}
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory, houses: dict[str, Path]) -> Iterator[Site]:
+def site(tmp_path_factory: pytest.TempPathFactory, wheelhouses: dict[str, Path]) -> Iterator[Site]:
     need_machines()
     place = tmp_path_factory.mktemp("site")
     server = make_server(place / "data")
@@ -107,13 +107,13 @@ def site(tmp_path_factory: pytest.TempPathFactory, houses: dict[str, Path]) -> I
         image = machine_image(cache_dir(dict(os.environ)), "trixie")
         with (
             SystemdMachine(image, place / "machine") as machine,
-            TlsDoor(machine.host_address, lambda: server.port) as door,
+            TlsProxy(machine.host_address, lambda: server.port) as proxy,
             sign_in(server, "operator") as operator,
             sign_in(server, "admin") as admin,
         ):
-            made = Site(machine, operator, install(machine, houses[OLD], door, admin, place / "house"))
-            for version, house in houses.items():
-                added = operator.post("/api/releases", content=house.read_bytes(), timeout=60)
+            made = Site(machine, operator, install(machine, wheelhouses[OLD], proxy, admin, place / "wheelhouse"))
+            for version, wheelhouse in wheelhouses.items():
+                added = operator.post("/api/releases", content=wheelhouse.read_bytes(), timeout=60)
                 assert added.status_code == 201, added.text
                 made.releases[version] = added.json()["id"]
             yield made
@@ -121,19 +121,19 @@ def site(tmp_path_factory: pytest.TempPathFactory, houses: dict[str, Path]) -> I
         server.stop()
 
 
-def install(machine: SystemdMachine, house: Path, door: TlsDoor, admin: httpx.Client, folder: Path) -> str:
+def install(machine: SystemdMachine, wheelhouse: Path, proxy: TlsProxy, admin: httpx.Client, folder: Path) -> str:
     """Install and register as a person does, and return the agent's id."""
-    unpack(house, folder)
-    machine.put(folder, "/root/house")
-    machine.must("/root/house/install.sh", "--service", timeout=180)
+    unpack(wheelhouse, folder)
+    machine.put(folder, "/root/wheelhouse")
+    machine.must("/root/wheelhouse/install.sh", "--service", timeout=180)
     token = admin.post("/api/enrollment-tokens", json={"name": "node"}).json()["token"]
     settings = machine.must("cat", "/etc/nanny-ops/agent.toml")
-    settings += f'url = "{door.url}"\nca_file = "/etc/nanny-ops/ca.pem"\n'
+    settings += f'url = "{proxy.url}"\nca_file = "/etc/nanny-ops/ca.pem"\n'
     # A helper of the version before keeps a third one out until it ends; the shipped minute would only be waited for.
     machine.must("sh", "-c", "echo 'idle_seconds = 2' >>/etc/nanny-ops/helper.toml")
     machine.must("sh", "-c", f"mkdir {DROP_INS} && printf '[Service]\\nRestartSec=1\\n' >{DROP_INS}/restart.conf")
     machine.must("systemctl", "daemon-reload")
-    files = {"agent.toml": settings, "ca.pem": door.ca_pem, "policy.toml": POLICY, "token": token}
+    files = {"agent.toml": settings, "ca.pem": proxy.ca_pem, "policy.toml": POLICY, "token": token}
     for name, text in files.items():
         content = text.encode() if isinstance(text, str) else text
         mode = "0600" if name == "token" else "0644"

@@ -17,7 +17,6 @@ from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.pve.state.guest_agent import Programs
-from nanny_ops.lab.qemu_ga import RealInside
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine import job
 from nanny_ops.machine.inspection import run_step
@@ -33,6 +32,7 @@ from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.machines.conftest import need_machines
+from tests.support.machines.qemu_ga import RealInside
 from tests.support.steps import VM, step
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]

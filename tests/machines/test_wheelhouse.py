@@ -8,7 +8,6 @@ import pytest
 
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.deb import build as build_deb
-from nanny_ops.lab.file_tree import differences, snapshot
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
@@ -16,32 +15,33 @@ from release.archive import unpack
 from release.wheelhouse import PACKAGING
 from tests.machines.conftest import need_machines
 from tests.support.built import built_wheelhouse
+from tests.support.machines.file_tree import differences, snapshot
 
 # The first test of each Debian may have to make its image.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
 VERSION = "9.0.0"
-INSTALL = ("/root/house/install.sh", "--service")
+INSTALL = ("/root/wheelhouse/install.sh", "--service")
 #: Where Debian's own Python and its libraries lie.
 PYTHON = ("/usr/lib/python3", "/usr/local/lib/python3")
 
 
 @pytest.fixture(scope="module")
-def house(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def wheelhouse(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("wheelhouse")
-    unpack(built_wheelhouse(tmp_path_factory, VERSION), place / "house")
-    return place / "house"
+    unpack(built_wheelhouse(tmp_path_factory, VERSION), place / "wheelhouse")
+    return place / "wheelhouse"
 
 
 @pytest.fixture(scope="module", params=("bookworm", "trixie"))
 def machine(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, house: Path
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, wheelhouse: Path
 ) -> Iterator[SystemdMachine]:
     need_machines()
     image = machine_image(cache_dir(dict(os.environ)), request.param)
     with SystemdMachine(image, tmp_path_factory.mktemp(request.param)) as made:
         # Proxmox VE installs neither; nothing may need them.
         made.must("dpkg", "--purge", "--force-depends", *_without_pip(made))
-        made.put(house, "/root/house")
+        made.put(wheelhouse, "/root/wheelhouse")
         yield made
 
 
@@ -86,7 +86,7 @@ def test_a_package_does_not_unpack_over_it_and_it_not_over_a_package(machine: Sy
     assert refused.exit_code == 1
     assert b"was installed from a wheelhouse; run its install.sh --remove first" in refused.stderr
     assert machine.must("/usr/local/bin/nanny-agent", "--version").strip() == f"nanny-agent {VERSION}"
-    machine.must("/root/house/install.sh", "--remove")
+    machine.must("/root/wheelhouse/install.sh", "--remove")
     assert machine.run(["find", "/opt/nanny-agent", "/usr/local/bin/nanny-agent"]).stdout == b""
     assert machine.must("find", "/etc/systemd/system", "/etc/sysusers.d", "-name", "nanny*") == ""
     assert machine.must("find", "/etc/nanny-ops", "-type", "f").strip() == "/etc/nanny-ops/agent.toml"

@@ -78,10 +78,10 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plane]:
     need_machines()
     place = tmp_path_factory.mktemp("plane")
     built = build(VERSION, EPOCH, place, MACHINES[architecture()], product=CONTROL_PLANE)
-    unpack(built, place / "house")
+    unpack(built, place / "wheelhouse")
     with SystemdMachine(machine_image(cache_dir(dict(os.environ)), SUITES[0]), place / "machine") as machine:
-        machine.put(place / "house", "/root/house")
-        machine.must("/root/house/install.sh", "--service", timeout=300)
+        machine.put(place / "wheelhouse", "/root/wheelhouse")
+        machine.must("/root/wheelhouse/install.sh", "--service", timeout=300)
         prepared = machine.run(["sh", "-c", PREPARE], stdin=DROP_IN.encode(), timeout=120)
         assert prepared.exit_code == 0, prepared.stderr
         await_answer(machine)
@@ -101,7 +101,7 @@ def test_its_user_reads_what_was_installed_and_writes_none_of_it(plane: Plane) -
     as_user = ["runuser", "-u", "nanny-ops", "--", "find", "/opt/nanny-ops", "-not", "-type", "l"]
     assert plane.machine.must(*as_user, "(", "-writable", "-o", "-not", "-readable", ")") == ""
     assert plane.machine.must("find", "/opt/nanny-ops", "-not", "-user", "root") == ""
-    assert plane.machine.must("/root/house/install.sh", "--verify") == ""
+    assert plane.machine.must("/root/wheelhouse/install.sh", "--verify") == ""
 
 
 def test_a_run_ends_well_under_the_unit(plane: Plane) -> None:

@@ -12,10 +12,9 @@ RECORD = HERE.parents[1] / ".cache" / "spec-rows.json"
 
 @dataclass(frozen=True)
 class Row:
-    """One thing the specification asks for, and which piece of work owns it."""
+    """One thing the specification asks for."""
 
     id: str
-    owner: str
     text: str
 
 
@@ -29,12 +28,6 @@ def all_rows() -> dict[str, Row]:
                 raise ValueError(f"{file.name}: {row.id} stands twice")
             rows[row.id] = row
     return rows
-
-
-def resolved_owners() -> frozenset[str]:
-    """Read the owners whose every row needs a passing test."""
-    lines = (HERE / "resolved.txt").read_text().splitlines()
-    return frozenset(line for line in lines if line and not line.startswith("#"))
 
 
 def read_record(file: Path = RECORD) -> dict[str, list[str]]:

@@ -6,27 +6,19 @@ from pathlib import Path
 import pytest
 
 from tests.spec.coverage import missing_rows, proofs_by_row, report
-from tests.spec.rows import Row, all_rows, merge_record, read_record, resolved_owners
+from tests.spec.rows import Row, merge_record, read_record
 
 pytestmark = pytest.mark.process
 
 pytest_plugins = ["pytester"]
 
-ROWS = {"X-1": Row("X-1", "A1", "one"), "X-2": Row("X-2", "A1", "two"), "X-3": Row("X-3", "later", "three")}
+ROWS = {"X-1": Row("X-1", "one"), "X-2": Row("X-2", "two"), "X-3": Row("X-3", "three")}
 
 
-def test_every_resolved_owner_owns_rows() -> None:
-    assert resolved_owners() <= {row.owner for row in all_rows().values()}
-
-
-def test_an_unproved_row_of_resolved_work_is_missing() -> None:
+def test_an_unproved_row_is_missing() -> None:
     proofs = proofs_by_row({"test_a": ["X-1", "X-3"]})
-    assert missing_rows(ROWS, proofs, frozenset({"A1"})) == [ROWS["X-2"]]
-    assert "X-2        A1         0  two  <- no passing test" in report(ROWS, proofs, frozenset({"A1"}))
-
-
-def test_rows_of_open_work_may_wait() -> None:
-    assert missing_rows(ROWS, {}, frozenset()) == []
+    assert missing_rows(ROWS, proofs) == [ROWS["X-2"]]
+    assert "X-2            0  two  <- no passing test" in report(ROWS, proofs)
 
 
 def test_a_test_that_now_fails_loses_its_proof(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The project's source as house tests see it: files, modules and what stands in them."""
+"""The project's source as the tests of conventions see it: files, modules and what stands in them."""
 
 import ast
 import subprocess

@@ -2,9 +2,9 @@
 # Expects that the control plane knows the machine once, and as healthy; identity has its agent_id.
 - name: List the agents
   nanny.ops.agent_info:
-    url: "{{ yard_access.url }}"
-    token: "{{ yard_access.token }}"
-    ca_file: "{{ yard_access.ca_file }}"
+    url: "{{ testbed_access.url }}"
+    token: "{{ testbed_access.token }}"
+    ca_file: "{{ testbed_access.ca_file }}"
   delegate_to: localhost
   register: known
 

@@ -4,7 +4,7 @@
 - name: Compare all files
   ansible.builtin.script:
     cmd: >-
-      {{ molecule_scenario_directory }}/../../nanny_ops/lab/file_tree.py compare /run/molecule-files.json
+      {{ molecule_scenario_directory }}/../../tests/support/machines/file_tree.py compare /run/molecule-files.json
       {% for path in files_without | default([]) %} --without {{ path }}{% endfor %}
     executable: python3
   changed_when: false # read-only

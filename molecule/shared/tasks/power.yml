@@ -5,9 +5,9 @@
     argv:
       - "{{ ansible_playbook_python }}"
       - -m
-      - nanny_ops.lab.testbed_keeper
+      - tests.support.molecule.testbed_keeper
       - "{{ power_state }}"
-      - "{{ molecule_ephemeral_directory }}/yard"
+      - "{{ molecule_ephemeral_directory }}/testbed"
       - "{{ power_machine }}"
   delegate_to: localhost
   run_once: true # noqa: run-once[task] - it is one machine

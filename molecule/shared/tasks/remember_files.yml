@@ -3,7 +3,7 @@
 - name: Record all files
   ansible.builtin.script:
     cmd: >-
-      {{ molecule_scenario_directory }}/../../nanny_ops/lab/file_tree.py remember /run/molecule-files.json
+      {{ molecule_scenario_directory }}/../../tests/support/machines/file_tree.py remember /run/molecule-files.json
       {% for path in files_without | default([]) %} --without {{ path }}{% endfor %}
     executable: python3
   changed_when: false # writes only a temporary file

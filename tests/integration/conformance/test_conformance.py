@@ -10,7 +10,7 @@ from tests.integration.conformance.naming import CHANGED, RECORDED, Naming
 from tests.integration.conformance.replay import replay
 
 #: Recordings whose answer must be equal; raise them with what becomes equal.
-FLOORS = {"8.4": 522, "9.2": 294}
+AT_LEAST = {"8.4": 522, "9.2": 294}
 
 
 @pytest.mark.parametrize("naming", [RECORDED, CHANGED], ids=["as recorded", "renamed and changed"])
@@ -22,4 +22,4 @@ def test_answers_are_like_the_recorded_ones(release: str, naming: Naming, capsys
     if directory := os.environ.get("CONFORMANCE_REPORT"):
         run = "recorded" if naming is RECORDED else "changed"
         Path(directory, f"conformance-{release}-{run}.txt").write_text(coverage.told())
-    assert len(coverage.equal) >= FLOORS[release], coverage.told()
+    assert len(coverage.equal) >= AT_LEAST[release], coverage.told()

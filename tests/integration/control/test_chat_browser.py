@@ -15,7 +15,7 @@ from playwright.sync_api import Page, expect
 
 from nanny_ops.control.chat.pages.chat import EXAMPLES
 from tests.integration.control.conftest import Server, sign_in
-from tests.support.console import OpenConsole, check_page, chromium, open_console
+from tests.support.console import OpenConsole, check_page, open_console
 from tests.support.conversation import (
     CHANGE,
     PATIENCE,
@@ -28,7 +28,7 @@ from tests.support.conversation import (
     read_turn,
 )
 
-__all__ = ["asker", "chromium", "open_console", "plane"]
+__all__ = ["asker", "open_console", "plane"]
 pytestmark = pytest.mark.timeout(600)
 #: A client that knows only EventSource and fetch, and sets no credentials itself.
 CLIENT = """async (content) => {

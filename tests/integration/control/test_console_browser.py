@@ -14,7 +14,6 @@ from tests.support.console import (
     SCREENSHOTS,
     WIDE,
     OpenConsole,
-    chromium,
     crawl,
     fits,
     open_console,
@@ -22,7 +21,7 @@ from tests.support.console import (
 )
 from tests.support.console_site import HOSTILE, MARKUP, Reporter
 
-__all__ = ["chromium", "open_console"]
+__all__ = ["open_console"]
 pytestmark = pytest.mark.timeout(300)
 #: Pages that the test of hostile texts has no object for, and those that show no such text.
 NOT_FILLED = {"/console/chat/runs/{run_id}", "/console/maintenances/{order_id}", "/console/playbook-runs/{run_id}"}

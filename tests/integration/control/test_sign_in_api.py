@@ -16,7 +16,6 @@ from nanny_ops.control.accounts import oidc
 from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.fakes.identity_provider import CLIENT_ID, CLIENT_SECRET, serve_provider
-from tests.support.browser import chromium, tab
 from tests.support.served_app import (
     FRONTEND,
     PATIENCE,
@@ -27,7 +26,6 @@ from tests.support.served_app import (
 
 __all__ = ["plane", "shared_app"]
 
-__all__ += ["chromium", "tab"]
 # The provider keeps no sessions of its own.
 pytestmark = pytest.mark.filterwarnings("ignore:.*without an authorization session")
 

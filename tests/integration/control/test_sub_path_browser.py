@@ -12,10 +12,9 @@ from playwright.sync_api import Browser, expect
 
 from tests.integration.control.conftest import PASSWORD, email, make_server
 from tests.integration.control.test_nginx import PROGRAM, await_answer, configure, free_port
-from tests.support.browser import PATIENCE, chromium
+from tests.support.browser import PATIENCE
 from tests.support.tree import ROOT
 
-__all__ = ["chromium"]
 BLOCKS = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)
 EXAMPLE = tomllib.loads(next(block for block in BLOCKS if "trusted_proxies" in block))
 

@@ -14,7 +14,6 @@ from playwright.sync_api import Page
 from nanny_ops.control.assistant import supervisor as assistant_supervisor
 from nanny_ops.control.chat.api import socket_connection as socket_connection_api
 from nanny_ops.errors import RunFailed
-from tests.support.browser import chromium, tab
 from tests.support.served_app import (
     PATIENCE,
     Frame,
@@ -30,7 +29,6 @@ from tests.support.served_app import (
 
 __all__ = ["plane", "shared_app"]
 
-__all__ += ["chromium", "tab"]
 QUESTION = {"query": "Which guests need security updates?"}
 #: A client that knows only the API's description: the token in the URL, a switch on the type, pong as plain text.
 CLIENT = """(url) => new Promise((resolve) => {

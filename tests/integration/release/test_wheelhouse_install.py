@@ -46,12 +46,12 @@ print(json.dumps([[str(path) for path in found.parent.glob("*[!a].yml")], enviro
 def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("wheelhouse")
     built = build(VERSION, EPOCH, place, MACHINES[architecture()], product=PRODUCT)
-    unpack(built, place / "house")
-    return place / "house"
+    unpack(built, place / "wheelhouse")
+    return place / "wheelhouse"
 
 
-def install(house: Path, prefix: Path, *options: str) -> "subprocess.CompletedProcess[str]":
-    argv = [house / "install.sh", "--prefix", prefix, "--python", sys.executable, *options]
+def install(wheelhouse: Path, prefix: Path, *options: str) -> "subprocess.CompletedProcess[str]":
+    argv = [wheelhouse / "install.sh", "--prefix", prefix, "--python", sys.executable, *options]
     environ = {"PATH": "/usr/bin:/bin"}
     return subprocess.run(argv, capture_output=True, text=True, timeout=DEADLINE, env=environ, check=False)
 
@@ -138,22 +138,22 @@ def test_two_installations_do_not_meet(unpacked: Path, tmp_path: Path) -> None:
 
 
 def test_what_was_damaged_on_its_way_is_not_installed(unpacked: Path, tmp_path: Path) -> None:
-    house = tmp_path / "house"
-    shutil.copytree(unpacked, house)
-    wheel = next(house.glob("wheels/psutil-*"))
+    wheelhouse = tmp_path / "wheelhouse"
+    shutil.copytree(unpacked, wheelhouse)
+    wheel = next(wheelhouse.glob("wheels/psutil-*"))
     wheel.write_bytes(wheel.read_bytes()[:-1] + b"x")
-    done = install(house, tmp_path / "prefix")
+    done = install(wheelhouse, tmp_path / "prefix")
     assert done.returncode == 1
     assert f"{wheel} is not what the manifest says" in done.stderr
     assert not (tmp_path / "prefix").exists()
 
 
 def test_a_python_without_wheels_is_refused_by_name(unpacked: Path, tmp_path: Path) -> None:
-    house = tmp_path / "house"
-    shutil.copytree(unpacked, house)
-    told = (house / "manifest.json").read_text()
-    (house / "manifest.json").write_text(told.replace(f'"{MINE}"', '"3.99"'))
-    done = install(house, tmp_path / "prefix")
+    wheelhouse = tmp_path / "wheelhouse"
+    shutil.copytree(unpacked, wheelhouse)
+    told = (wheelhouse / "manifest.json").read_text()
+    (wheelhouse / "manifest.json").write_text(told.replace(f'"{MINE}"', '"3.99"'))
+    done = install(wheelhouse, tmp_path / "prefix")
     assert done.returncode == 1
     assert "no Python that these wheels are made for" in done.stderr
 

@@ -118,7 +118,7 @@ def test_a_run_dies_at_each_step_and_the_script_still_runs_once(tmp_path: Path) 
         spool.close()
 
 
-class House:
+class Bench:
     """A worker with everything it needs, for one test."""
 
     def __init__(self, tmp_path: Path, **values: Any) -> None:
@@ -143,161 +143,161 @@ class House:
 
 
 @pytest.fixture
-def house(tmp_path: Path) -> Any:
-    made = House(tmp_path)
+def bench(tmp_path: Path) -> Any:
+    made = Bench(tmp_path)
     yield made
     made.spool.close()
 
 
-def test_the_same_order_twice_is_one_order(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.run(dict(record), dict(record))
-    house.run(dict(record))
-    assert house.machine.starts["op-1"] == 1
-    assert len(house.plane.results["op-1"]) == 1
-    assert house.machine.forgotten == ["op-1"]
+def test_the_same_order_twice_is_one_order(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.run(dict(record), dict(record))
+    bench.run(dict(record))
+    assert bench.machine.starts["op-1"] == 1
+    assert len(bench.plane.results["op-1"]) == 1
+    assert bench.machine.forgotten == ["op-1"]
 
 
-def test_an_order_for_another_agent_is_left_alone(house: House) -> None:
-    house.run(patch_record(agent_id="agent-2"))
-    assert house.plane.requests == []
-    assert house.state() is None
+def test_an_order_for_another_agent_is_left_alone(bench: Bench) -> None:
+    bench.run(patch_record(agent_id="agent-2"))
+    assert bench.plane.requests == []
+    assert bench.state() is None
 
 
 @pytest.mark.parametrize("order_id", ["", "../x", "a/b", ".", "x" * 129, 7, None])
-def test_an_order_with_a_bad_id_is_left_alone(house: House, order_id: Any) -> None:
-    house.run(patch_record(order_id))
-    assert house.plane.requests == []
+def test_an_order_with_a_bad_id_is_left_alone(bench: Bench, order_id: Any) -> None:
+    bench.run(patch_record(order_id))
+    assert bench.plane.requests == []
 
 
-def test_an_order_that_nobody_wants_any_more_is_dropped(house: House) -> None:
-    house.plane.add(patch_record(status="cancelled"))
-    house.run(patch_record())
-    assert house.state() is State.DROPPED
-    assert not house.machine.starts
+def test_an_order_that_nobody_wants_any_more_is_dropped(bench: Bench) -> None:
+    bench.plane.add(patch_record(status="cancelled"))
+    bench.run(patch_record())
+    assert bench.state() is State.DROPPED
+    assert not bench.machine.starts
 
 
-def test_an_expired_order_is_not_run(house: House) -> None:
-    record = house.plane.add(patch_record(expires_at="2026-01-01T11:59:59Z"))
-    house.run(dict(record))
-    assert house.state() is State.DROPPED
-    assert not house.machine.starts
+def test_an_expired_order_is_not_run(bench: Bench) -> None:
+    record = bench.plane.add(patch_record(expires_at="2026-01-01T11:59:59Z"))
+    bench.run(dict(record))
+    assert bench.state() is State.DROPPED
+    assert not bench.machine.starts
 
 
-def test_a_cancel_while_the_script_runs_ends_it(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.machine.looks = 10_000
+def test_a_cancel_while_the_script_runs_ends_it(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.machine.looks = 10_000
 
     async def go() -> None:
-        worker = Worker(house.context, house.spool)
+        worker = Worker(bench.context, bench.spool)
         worker.submit("record", "create", dict(record))
-        while not house.machine.starts:
+        while not bench.machine.starts:
             await asyncio.sleep(0)
         worker.submit("record", "update", {**record, "status": "cancelled"})
         await worker.idle()
 
     asyncio.run(go())
-    assert house.machine.cancelled == ["op-1"]
-    assert house.plane.results["op-1"][0]["metadata"]["outcome"] == "cancelled"
+    assert bench.machine.cancelled == ["op-1"]
+    assert bench.plane.results["op-1"][0]["metadata"]["outcome"] == "cancelled"
 
 
-def test_a_cancel_whose_event_was_lost_is_noticed(house: House) -> None:
-    record = house.plane.add(patch_record(timeout_seconds=600))
-    house.machine.looks = 10_000
+def test_a_cancel_whose_event_was_lost_is_noticed(bench: Bench) -> None:
+    record = bench.plane.add(patch_record(timeout_seconds=600))
+    bench.machine.looks = 10_000
 
     async def go() -> None:
-        worker = Worker(house.context, house.spool)
+        worker = Worker(bench.context, bench.spool)
         worker.submit("record", "create", dict(record))
-        while not house.machine.starts:
+        while not bench.machine.starts:
             await asyncio.sleep(0)
-        house.plane.operations["op-1"]["status"] = "cancelled"
+        bench.plane.operations["op-1"]["status"] = "cancelled"
         await worker.idle()
 
     asyncio.run(go())
-    assert house.machine.cancelled == ["op-1"]
+    assert bench.machine.cancelled == ["op-1"]
 
 
-def test_a_cancel_before_the_begin_drops_the_order(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.plane.rules.append(lambda request: refuse(503) if request.url.path.endswith("/ack") else None)
-    house.run(dict(record))
-    assert house.state() is State.RECEIVED
-    house.plane.rules.clear()
+def test_a_cancel_before_the_begin_drops_the_order(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.plane.rules.append(lambda request: refuse(503) if request.url.path.endswith("/ack") else None)
+    bench.run(dict(record))
+    assert bench.state() is State.RECEIVED
+    bench.plane.rules.clear()
 
     async def go() -> None:
-        worker = Worker(house.context, house.spool)
+        worker = Worker(bench.context, bench.spool)
         worker.submit("record", "update", {**record, "status": "cancelled"})
         await worker.idle()
 
     asyncio.run(go())
-    assert house.state() is State.DROPPED
-    assert not house.machine.starts
+    assert bench.state() is State.DROPPED
+    assert not bench.machine.starts
 
 
-def test_two_orders_never_overlap_on_one_target(house: House) -> None:
-    house.machine.looks = 5
-    records = [house.plane.add(patch_record(f"op-{n}", vmid="100" if n % 2 else "")) for n in range(6)]
-    house.run(*[dict(one) for one in records])
-    assert sum(house.machine.starts.values()) == 6
-    assert house.machine.most_at_once == {"100": 1, "None": 1}
+def test_two_orders_never_overlap_on_one_target(bench: Bench) -> None:
+    bench.machine.looks = 5
+    records = [bench.plane.add(patch_record(f"op-{n}", vmid="100" if n % 2 else "")) for n in range(6)]
+    bench.run(*[dict(one) for one in records])
+    assert sum(bench.machine.starts.values()) == 6
+    assert bench.machine.most_at_once == {"100": 1, "None": 1}
 
 
-def test_a_lost_job_is_reported_and_never_rerun(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.machine.jobs["op-1"] = [JobPhase.LOST, 0, None, "None"]
-    house.run(dict(record))
-    assert house.plane.results["op-1"][0]["metadata"]["outcome"] == "unknown"
-    assert not house.machine.starts
+def test_a_lost_job_is_reported_and_never_rerun(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.machine.jobs["op-1"] = [JobPhase.LOST, 0, None, "None"]
+    bench.run(dict(record))
+    assert bench.plane.results["op-1"][0]["metadata"]["outcome"] == "unknown"
+    assert not bench.machine.starts
 
 
-def test_a_job_that_was_prepared_and_did_not_begin_is_begun(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.machine.jobs["op-1"] = [JobPhase.READY, 0, None, "None"]
-    house.run(dict(record))
-    assert house.machine.starts["op-1"] == 1
-    assert house.plane.results["op-1"][0]["metadata"]["outcome"] == "ok"
+def test_a_job_that_was_prepared_and_did_not_begin_is_begun(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.machine.jobs["op-1"] = [JobPhase.READY, 0, None, "None"]
+    bench.run(dict(record))
+    assert bench.machine.starts["op-1"] == 1
+    assert bench.plane.results["op-1"][0]["metadata"]["outcome"] == "ok"
 
 
-def test_an_order_that_another_machine_has_begun_is_asked_for_and_never_run(house: House) -> None:
-    record = house.plane.add(patch_record(status="running"))
-    house.plane.claims["op-1"] = "another machine's"
+def test_an_order_that_another_machine_has_begun_is_asked_for_and_never_run(bench: Bench) -> None:
+    record = bench.plane.add(patch_record(status="running"))
+    bench.plane.claims["op-1"] = "another machine's"
 
     async def go() -> None:
-        worker = Worker(house.context, house.spool)
+        worker = Worker(bench.context, bench.spool)
         worker.submit("record", "create", dict(record))
-        while len(house.plane.requests) < 3:
+        while len(bench.plane.requests) < 3:
             await asyncio.sleep(0)
-        house.plane.operations["op-1"]["status"] = "completed"
+        bench.plane.operations["op-1"]["status"] = "completed"
         await worker.idle()
 
     asyncio.run(go())
-    assert house.state() is State.DROPPED
-    assert not house.machine.starts
-    assert house.plane.results == {}
+    assert bench.state() is State.DROPPED
+    assert not bench.machine.starts
+    assert bench.plane.results == {}
 
 
-def test_a_lost_spool_finds_its_running_job_and_speaks_for_it(house: House, tmp_path: Path) -> None:
-    record = house.plane.add(patch_record())
-    house.machine.looks = 10_000
+def test_a_lost_spool_finds_its_running_job_and_speaks_for_it(bench: Bench, tmp_path: Path) -> None:
+    record = bench.plane.add(patch_record())
+    bench.machine.looks = 10_000
 
     async def one_life(worker: Worker, *, over: bool) -> None:
         worker.submit("record", "create", dict(record))
-        while not house.machine.starts:
+        while not bench.machine.starts:
             await asyncio.sleep(0)
-        house.machine.looks = 2
+        bench.machine.looks = 2
         await (worker.idle() if over else worker.close())
 
-    asyncio.run(one_life(Worker(house.context, house.spool), over=False))
-    house.machine.jobs["op-1"][1] = 3
+    asyncio.run(one_life(Worker(bench.context, bench.spool), over=False))
+    bench.machine.jobs["op-1"][1] = 3
     other = Spool(tmp_path / "other.db", cap=1)
-    asyncio.run(one_life(Worker(house.context, other), over=True))
+    asyncio.run(one_life(Worker(bench.context, other), over=True))
     other.close()
-    metadata = house.plane.results["op-1"][0]["metadata"]
-    assert (metadata["outcome"], metadata["claim"]) == ("ok", house.plane.claims["op-1"])
-    assert house.machine.starts["op-1"] == 1
+    metadata = bench.plane.results["op-1"][0]["metadata"]
+    assert (metadata["outcome"], metadata["claim"]) == ("ok", bench.plane.claims["op-1"])
+    assert bench.machine.starts["op-1"] == 1
 
 
-def test_an_order_that_waits_for_its_target_leaves_room_and_hears_when_it_is_free(house: House) -> None:
+def test_an_order_that_waits_for_its_target_leaves_room_and_hears_when_it_is_free(bench: Bench) -> None:
     waits = [True]
 
     def busy(request: httpx.Request) -> httpx.Response | None:
@@ -307,136 +307,136 @@ def test_an_order_that_waits_for_its_target_leaves_room_and_hears_when_it_is_fre
     async def long(seconds: float) -> None:
         await (asyncio.sleep(0) if seconds < 3600 else asyncio.Event().wait())
 
-    house.plane.rules.append(busy)
-    house.context = make_context(house.plane, house.machine, sleep=long)
-    first, other = house.plane.add(patch_record()), house.plane.add(patch_record("op-2"))
+    bench.plane.rules.append(busy)
+    bench.context = make_context(bench.plane, bench.machine, sleep=long)
+    first, other = bench.plane.add(patch_record()), bench.plane.add(patch_record("op-2"))
 
     async def go() -> None:
-        worker = Worker(house.context, house.spool, room=1)
+        worker = Worker(bench.context, bench.spool, room=1)
         worker.submit("record", "create", dict(first))
         worker.submit("record", "create", dict(other))
         async with asyncio.timeout(60):
-            while house.state("op-2") is not State.DELIVERED:
+            while bench.state("op-2") is not State.DELIVERED:
                 await asyncio.sleep(0)
-        assert house.state("op-1") is State.BEGINNING
+        assert bench.state("op-1") is State.BEGINNING
         waits[0] = False
         worker.submit("record", "create", dict(first))
         async with asyncio.timeout(60):
             await worker.idle()
 
     asyncio.run(go())
-    assert house.state("op-1") is State.DELIVERED
+    assert bench.state("op-1") is State.DELIVERED
 
 
-def test_an_order_begun_before_the_spool_was_lost_is_unknown(house: House) -> None:
-    record = house.plane.add(patch_record(status="running"))
-    house.run(dict(record))
-    assert house.plane.results["op-1"][0]["metadata"]["outcome"] == "unknown"
-    assert not house.machine.starts
+def test_an_order_begun_before_the_spool_was_lost_is_unknown(bench: Bench) -> None:
+    record = bench.plane.add(patch_record(status="running"))
+    bench.run(dict(record))
+    assert bench.plane.results["op-1"][0]["metadata"]["outcome"] == "unknown"
+    assert not bench.machine.starts
 
 
-def test_a_result_waits_until_the_control_plane_is_back(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.plane.rules.append(lambda request: refuse(503) if request.url.path.endswith("/results") else None)
-    house.run(dict(record))
-    assert house.state() is State.FINISHED
-    house.plane.rules.clear()
-    house.run()
-    assert house.state() is State.DELIVERED
-    assert house.machine.starts["op-1"] == 1
+def test_a_result_waits_until_the_control_plane_is_back(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.plane.rules.append(lambda request: refuse(503) if request.url.path.endswith("/results") else None)
+    bench.run(dict(record))
+    assert bench.state() is State.FINISHED
+    bench.plane.rules.clear()
+    bench.run()
+    assert bench.state() is State.DELIVERED
+    assert bench.machine.starts["op-1"] == 1
 
 
-def test_a_result_refused_for_good_is_kept_with_the_reason(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.plane.rules.append(lambda request: refuse(409) if request.url.path.endswith("/results") else None)
-    house.run(dict(record), lives=3)
-    found = house.spool.find("op-1")
+def test_a_result_refused_for_good_is_kept_with_the_reason(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.plane.rules.append(lambda request: refuse(409) if request.url.path.endswith("/results") else None)
+    bench.run(dict(record), lives=3)
+    found = bench.spool.find("op-1")
     assert found is not None
     assert found.state is State.UNDELIVERABLE
     assert "409" in found.reason
-    assert [one for one in house.plane.requests if one[1].endswith("/results")] == [
+    assert [one for one in bench.plane.requests if one[1].endswith("/results")] == [
         ("POST", "/api/patches/op-1/results")
     ]
 
 
-def test_a_full_disk_is_a_named_outcome_and_nothing_runs(house: House) -> None:
+def test_a_full_disk_is_a_named_outcome_and_nothing_runs(bench: Bench) -> None:
     class Full(Spool):
         def accept(self, order: Any) -> bool:
             raise DiskFull
 
-    house.spool.close()
-    house.spool = Full(house.spool.path, cap=1)
-    house.run(house.plane.add(patch_record()))
-    assert house.plane.results["op-1"][0]["metadata"]["outcome"] == "disk_full"
-    assert not house.machine.starts
+    bench.spool.close()
+    bench.spool = Full(bench.spool.path, cap=1)
+    bench.run(bench.plane.add(patch_record()))
+    assert bench.plane.results["op-1"][0]["metadata"]["outcome"] == "disk_full"
+    assert not bench.machine.starts
 
 
-def test_a_result_is_delivered_though_the_disk_is_full(house: House) -> None:
+def test_a_result_is_delivered_though_the_disk_is_full(bench: Bench) -> None:
     class Full(Spool):
         def finish(self, order_id: str, finding: Any) -> None:
             raise DiskFull
 
-    house.spool.close()
-    house.spool = Full(house.spool.path, cap=1)
-    house.run(house.plane.add(patch_record()))
-    assert house.plane.results["op-1"][0]["metadata"]["outcome"] == "ok"
+    bench.spool.close()
+    bench.spool = Full(bench.spool.path, cap=1)
+    bench.run(bench.plane.add(patch_record()))
+    assert bench.plane.results["op-1"][0]["metadata"]["outcome"] == "ok"
 
 
-def test_a_surprise_before_the_begin_is_reported_as_the_agents_failure(house: House) -> None:
+def test_a_surprise_before_the_begin_is_reported_as_the_agents_failure(bench: Bench) -> None:
     def surprise(_verb: Any) -> Any:
         raise ZeroDivisionError("nobody foresaw this")
 
-    house.machine.answers[GetJob] = surprise
-    house.run(house.plane.add(patch_record()), lives=2)
-    metadata = house.plane.results["op-1"][0]["metadata"]
+    bench.machine.answers[GetJob] = surprise
+    bench.run(bench.plane.add(patch_record()), lives=2)
+    metadata = bench.plane.results["op-1"][0]["metadata"]
     assert metadata["outcome"] == Outcome.AGENT_ERROR
     assert "nobody foresaw this" in metadata["reason"]
 
 
 @pytest.mark.rows("G0-IV-06")
-def test_a_malformed_investigation_is_declined_with_a_reason(house: House) -> None:
+def test_a_malformed_investigation_is_declined_with_a_reason(bench: Bench) -> None:
     record = {"id": "inv-1", "agent_id": "agent-1", "user_prompt": "why is it slow", "status": "pending"}
-    house.run(house.plane.add(record))
-    assert house.plane.reports["inv-1"]["status"] == "failed"
-    assert house.plane.reports["inv-1"]["outcome"] == "refused"
-    assert house.plane.reports["inv-1"]["reason"]
-    assert house.plane.open_records() == []
+    bench.run(bench.plane.add(record))
+    assert bench.plane.reports["inv-1"]["status"] == "failed"
+    assert bench.plane.reports["inv-1"]["outcome"] == "refused"
+    assert bench.plane.reports["inv-1"]["reason"]
+    assert bench.plane.open_records() == []
 
 
-def test_old_orders_are_forgotten_with_what_they_left(house: House, tmp_path: Path) -> None:
-    house.run(house.plane.add(patch_record()))
-    house.machine.forgotten.clear()
-    with sqlite3.connect(house.spool.path) as db:
+def test_old_orders_are_forgotten_with_what_they_left(bench: Bench, tmp_path: Path) -> None:
+    bench.run(bench.plane.add(patch_record()))
+    bench.machine.forgotten.clear()
+    with sqlite3.connect(bench.spool.path) as db:
         db.execute("UPDATE orders SET changed_at = 0")
     db.close()
-    asyncio.run(Worker(house.context, house.spool).prune())
-    assert house.machine.forgotten == ["op-1"]
-    assert house.state() is None
+    asyncio.run(Worker(bench.context, bench.spool).prune())
+    assert bench.machine.forgotten == ["op-1"]
+    assert bench.state() is None
 
 
-def test_a_start_removes_what_an_end_that_was_cut_short_left(house: House) -> None:
+def test_a_start_removes_what_an_end_that_was_cut_short_left(bench: Bench) -> None:
     """Killed between the word that a result has arrived and the removal of its job's files."""
-    house.run(house.plane.add(patch_record()))
-    house.machine.forgotten.clear()
-    asyncio.run(Worker(house.context, house.spool).prune())
-    assert house.machine.forgotten == ["op-1"]
-    assert house.state() is State.DELIVERED
+    bench.run(bench.plane.add(patch_record()))
+    bench.machine.forgotten.clear()
+    asyncio.run(Worker(bench.context, bench.spool).prune())
+    assert bench.machine.forgotten == ["op-1"]
+    assert bench.state() is State.DELIVERED
 
 
-def test_closing_lets_the_job_run_on(house: House) -> None:
-    record = house.plane.add(patch_record())
-    house.machine.looks = 10_000
+def test_closing_lets_the_job_run_on(bench: Bench) -> None:
+    record = bench.plane.add(patch_record())
+    bench.machine.looks = 10_000
 
     async def go() -> None:
-        worker = Worker(house.context, house.spool)
+        worker = Worker(bench.context, bench.spool)
         worker.submit("record", "create", dict(record))
-        while not house.machine.starts:
+        while not bench.machine.starts:
             await asyncio.sleep(0)
         await worker.close()
 
     asyncio.run(go())
-    assert house.machine.cancelled == []
-    assert house.state() in {State.BEGINNING, State.STARTED}
+    assert bench.machine.cancelled == []
+    assert bench.state() in {State.BEGINNING, State.STARTED}
 
 
 def test_every_kind_of_order_has_its_operation() -> None:
@@ -457,62 +457,62 @@ def test_the_kind_is_named_or_follows_from_the_fields(record: dict[str, Any], ki
     assert kind_of(record) == kind
 
 
-def test_a_revoked_agent_asks_nothing_more(house: House) -> None:
-    house.plane.rules.append(lambda _request: refuse(403, "agent_revoked"))
-    house.run(patch_record(), lives=3)
-    assert len(house.plane.requests) == 1
-    assert house.context.client.refused.is_set()
-    assert isinstance(house.plane.seen[0], httpx.Request)
+def test_a_revoked_agent_asks_nothing_more(bench: Bench) -> None:
+    bench.plane.rules.append(lambda _request: refuse(403, "agent_revoked"))
+    bench.run(patch_record(), lives=3)
+    assert len(bench.plane.requests) == 1
+    assert bench.context.client.refused.is_set()
+    assert isinstance(bench.plane.seen[0], httpx.Request)
 
 
 @pytest.mark.parametrize("status", [403, 404, 502])
-def test_a_stranger_in_between_cannot_drop_an_order(house: House, status: int) -> None:
+def test_a_stranger_in_between_cannot_drop_an_order(bench: Bench, status: int) -> None:
     """A proxy that knows no such page, or forbids one, does not speak for the control plane."""
-    house.plane.add(patch_record())
-    house.plane.rules.append(lambda _request: httpx.Response(status, content=b"<html>nginx</html>"))
-    house.run(patch_record())
-    assert house.state() is State.RECEIVED
-    house.plane.rules.clear()
-    house.run()
-    assert house.state() is State.DELIVERED
-    assert house.machine.starts["op-1"] == 1
+    bench.plane.add(patch_record())
+    bench.plane.rules.append(lambda _request: httpx.Response(status, content=b"<html>nginx</html>"))
+    bench.run(patch_record())
+    assert bench.state() is State.RECEIVED
+    bench.plane.rules.clear()
+    bench.run()
+    assert bench.state() is State.DELIVERED
+    assert bench.machine.starts["op-1"] == 1
 
 
 @pytest.mark.parametrize("status", [[], {}, None, 7])
-def test_a_status_of_nonsense_harms_nobody(house: House, status: Any) -> None:
+def test_a_status_of_nonsense_harms_nobody(bench: Bench, status: Any) -> None:
     async def go() -> None:
-        worker = Worker(house.context, house.spool)
+        worker = Worker(bench.context, bench.spool)
         worker.submit("record", "update", patch_record(status=status))
         await worker.idle()
 
     asyncio.run(go())
-    assert house.state() is None
+    assert bench.state() is None
 
 
-def test_an_investigation_waits_for_no_patch(house: House) -> None:
+def test_an_investigation_waits_for_no_patch(bench: Bench) -> None:
     async def go() -> None:
-        worker = Worker(house.context, house.spool, room=1)
-        house.machine.looks = 10**9
-        patch = house.plane.add(patch_record(timeout_seconds=86_400))
+        worker = Worker(bench.context, bench.spool, room=1)
+        bench.machine.looks = 10**9
+        patch = bench.plane.add(patch_record(timeout_seconds=86_400))
         worker.submit("record", "create", dict(patch))
-        while not house.machine.starts:
+        while not bench.machine.starts:
             await asyncio.sleep(0)
         record = {"id": "inv-1", "agent_id": "agent-1", "user_prompt": "why?", "status": "pending"}
         record |= {"priority": "low", "created_at": ""}
-        house.plane.add(dict(record))
+        bench.plane.add(dict(record))
         worker.submit("record", "create", record)
         async with asyncio.timeout(60):
-            while not any(request.url.path == "/api/investigations" for request in house.plane.seen):
+            while not any(request.url.path == "/api/investigations" for request in bench.plane.seen):
                 await asyncio.sleep(0)
         await worker.close()
 
     asyncio.run(go())
 
 
-def test_orders_for_one_target_are_carried_out_as_they_came(house: House) -> None:
+def test_orders_for_one_target_are_carried_out_as_they_came(bench: Bench) -> None:
     """Also if the answer to the first one's acknowledgement takes longer than the other's."""
     held = asyncio.Event()
-    ask = house.context.client.request
+    ask = bench.context.client.request
 
     async def slow_for_the_first(method: str, path: str, **values: Any) -> Any:
         if path == "/api/operations/op-1/ack" and not held.is_set():
@@ -520,26 +520,26 @@ def test_orders_for_one_target_are_carried_out_as_they_came(house: House) -> Non
             held.set()
         return await ask(method, path, **values)
 
-    house.context.client.request = slow_for_the_first  # type: ignore[method-assign]
-    house.run(house.plane.add(patch_record("op-1")), house.plane.add(patch_record("op-2")))
-    assert [job.job_id for job in house.machine.started] == ["op-1", "op-2"]
+    bench.context.client.request = slow_for_the_first  # type: ignore[method-assign]
+    bench.run(bench.plane.add(patch_record("op-1")), bench.plane.add(patch_record("op-2")))
+    assert [job.job_id for job in bench.machine.started] == ["op-1", "op-2"]
 
 
-def test_an_order_that_cannot_be_acknowledged_does_not_keep_its_target(house: House) -> None:
-    house.plane.rules.append(lambda request: refuse(500) if request.url.path.endswith("op-1/ack") else None)
-    house.run(house.plane.add(patch_record("op-1")), house.plane.add(patch_record("op-2")))
-    assert house.state("op-1") is State.RECEIVED
-    assert house.state("op-2") is State.DELIVERED
+def test_an_order_that_cannot_be_acknowledged_does_not_keep_its_target(bench: Bench) -> None:
+    bench.plane.rules.append(lambda request: refuse(500) if request.url.path.endswith("op-1/ack") else None)
+    bench.run(bench.plane.add(patch_record("op-1")), bench.plane.add(patch_record("op-2")))
+    assert bench.state("op-1") is State.RECEIVED
+    assert bench.state("op-2") is State.DELIVERED
 
 
-def test_an_order_is_judged_by_the_policy_as_it_is_when_the_order_comes(house: House) -> None:
+def test_an_order_is_judged_by_the_policy_as_it_is_when_the_order_comes(bench: Bench) -> None:
     async def go() -> None:
-        worker = Worker(house.context, house.spool)
+        worker = Worker(bench.context, bench.spool)
         for order, modes in (("op-1", {"dry-run"}), ("op-2", {"apply"})):
-            worker.renew(replace(house.context, policy=Policy(modes=frozenset(modes))))
-            worker.submit("record", "create", house.plane.add(patch_record(order, mode="apply")))
+            worker.renew(replace(bench.context, policy=Policy(modes=frozenset(modes))))
+            worker.submit("record", "create", bench.plane.add(patch_record(order, mode="apply")))
             await worker.idle()
 
     asyncio.run(go())
-    outcomes = [house.plane.results[order][0]["metadata"]["outcome"] for order in ("op-1", "op-2")]
+    outcomes = [bench.plane.results[order][0]["metadata"]["outcome"] for order in ("op-1", "op-2")]
     assert outcomes == [Outcome.REFUSED, Outcome.OK]

@@ -1,4 +1,4 @@
-"""The one door to subprocess: deadlines, bounds, and nothing left behind."""
+"""The one module that starts programs: deadlines, bounds, and nothing left behind."""
 
 import os
 import signal

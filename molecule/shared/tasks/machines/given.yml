@@ -6,20 +6,20 @@
 
 - name: Read the list of machines
   ansible.builtin.set_fact:
-    yard_given: "{{ lookup('ansible.builtin.file', path) | from_yaml }}"
+    testbed_given: "{{ lookup('ansible.builtin.file', path) | from_yaml }}"
   vars:
     path: "{{ lookup('ansible.builtin.env', 'NANNY_MOLECULE_GIVEN') }}"
 
 - name: Trust their keys
   ansible.builtin.copy:
     src: "{{ lookup('ansible.builtin.env', 'NANNY_MOLECULE_KNOWN_HOSTS') }}"
-    dest: "{{ yard_directory }}/known_hosts"
+    dest: "{{ testbed_directory }}/known_hosts"
     mode: "0600"
 
 - name: Record the connection details
   ansible.builtin.set_fact:
-    yard_instances: >-
-      {{ yard_instances | default([]) + [{'user': 'root', 'port': 22} | combine(yard_given[item.name],
+    testbed_instances: >-
+      {{ testbed_instances | default([]) + [{'user': 'root', 'port': 22} | combine(testbed_given[item.name],
          {'instance': item.name})] }}
   loop: "{{ molecule_yml.platforms }}"
   loop_control:

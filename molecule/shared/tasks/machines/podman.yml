@@ -22,8 +22,8 @@
 
 - name: Record the connection details
   ansible.builtin.set_fact:
-    yard_instances: >-
-      {{ yard_instances | default([]) + [{'instance': item.name, 'address': 'molecule-' ~ item.name, 'user': 'root',
+    testbed_instances: >-
+      {{ testbed_instances | default([]) + [{'instance': item.name, 'address': 'molecule-' ~ item.name, 'user': 'root',
          'port': 22, 'connection': 'containers.podman.podman'}] }}
   loop: "{{ molecule_yml.platforms }}"
   loop_control:

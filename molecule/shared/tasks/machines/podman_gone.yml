@@ -9,5 +9,5 @@
 
 - name: Stop the control plane
   ansible.builtin.command:
-    argv: ["{{ ansible_playbook_python }}", -m, nanny_ops.lab.testbed_keeper, stop, "{{ yard_directory }}"]
+    argv: ["{{ ansible_playbook_python }}", -m, tests.support.molecule.testbed_keeper, stop, "{{ testbed_directory }}"]
   changed_when: true # it does not report what it removed

@@ -11,8 +11,8 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.orders import order_service
-from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceAction, MaintenanceRequest
+from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.fakes.simulated_fleet import Job, SimulatedFleet
 from tests.unit.control.batch_site import PERSON, TEAM
 

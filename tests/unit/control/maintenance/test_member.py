@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.lab.simulated_cluster import SimulatedCluster
+from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes, nodes
 
 __all__ = ["nodes"]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.lab import rpm_machine as module
+from tests.support.machines import rpm_machine as module
 
 
 def test_each_release_has_an_image_that_is_taken_as_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

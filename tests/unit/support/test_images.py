@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.errors import MachineError
-from nanny_ops.lab import images, lxc
+from nanny_ops.lab import lxc
+from tests.support.machines import images
 
 
 @pytest.fixture(autouse=True)

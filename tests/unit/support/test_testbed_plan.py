@@ -1,4 +1,4 @@
-"""A yard's plan is what a scenario of Molecule says, and refused where it makes no sense."""
+"""A testbed's plan is what a scenario of Molecule says, and refused where it makes no sense."""
 
 import json
 from pathlib import Path
@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.lab import testbed_plan
 from nanny_ops.lab.fleet import draw_guests
-from nanny_ops.lab.testbed_plan import MachinePlan, TestbedPlan
+from tests.support.molecule import testbed_plan
+from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
 
 
 def plan(*machines: dict[str, Any], **more: Any) -> TestbedPlan:

@@ -8,10 +8,10 @@ import hashlib
 import inspect
 from pathlib import Path
 
-from nanny_ops.lab import rpm_repository, sample_packages
 from nanny_ops.lab.image import copy_image, made_once
 from nanny_ops.lab.machine_image import machine_image
-from nanny_ops.lab.manager_image import OUT_OF_PLACE, SUITE, empty_caches, fit_dnf
+from tests.support.machines import rpm_repository, sample_packages
+from tests.support.machines.manager_image import OUT_OF_PLACE, SUITE, empty_caches, fit_dnf
 
 PACKAGES = ("dnf", "dnf-plugins-core", "zypper", "rpm", "createrepo-c", "python3-dnf")
 #: Name of an image -> what its os-release says, by which everything here chooses the package manager.

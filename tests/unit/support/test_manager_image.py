@@ -1,6 +1,6 @@
 """The image is made once, and made anew where what it is made of has changed."""
 
-from nanny_ops.lab import manager_image as module
+from tests.support.machines import manager_image as module
 
 
 def test_a_ready_image_is_taken_as_it_is(tmp_path, monkeypatch):

@@ -1,6 +1,6 @@
 """The cluster in memory."""
 
-from nanny_ops.lab.simulated_cluster import SimulatedCluster
+from tests.fakes.simulated_cluster import SimulatedCluster
 
 
 def test_no_guest_moves_to_a_node_that_is_offline() -> None:

@@ -9,8 +9,8 @@ from typing import cast
 import pytest
 
 from nanny_ops.lab.fleet import LabPlan
-from nanny_ops.lab.machine_lab import MachineLab
 from nanny_ops.lab.systemd_machine import SystemdMachine
+from tests.support.machines.machine_lab import MachineLab
 
 
 class Machine:
@@ -58,9 +58,9 @@ def test_a_machine_has_what_a_node_has(lab: MachineLab, machines: dict[str, Mach
         assert (pmxcfs / "nodes/pve1/lxc/101.conf").is_file()
         assert (pmxcfs / "pve-root-ca.pem").read_bytes() == lab.ca_file.read_bytes()
         assert f"/var/lib/lab {name} {lab.prefix}" in (machine.rootfs / "usr/sbin/pct").read_text()
-        door = machine.rootfs / "var/lib/lab/door.json"
-        assert json.loads(door.read_text())["ca_file"] == "/etc/pve/pve-root-ca.pem"
-        assert door.stat().st_mode & 0o077 == 0
+        access = machine.rootfs / "var/lib/lab/access.json"
+        assert json.loads(access.read_text())["ca_file"] == "/etc/pve/pve-root-ca.pem"
+        assert access.stat().st_mode & 0o077 == 0
         assert ("systemctl", "enable", "--now", "pveproxy.socket") in machine.told
     ports = {(m.rootfs / "etc/systemd/system/pveproxy.service").read_text() for m in machines.values()}
     assert len(ports) == 3

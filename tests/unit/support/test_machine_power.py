@@ -7,11 +7,11 @@ from typing import Any, cast
 import pytest
 
 from nanny_ops.errors import MachineError
-from nanny_ops.lab.machine_power import MachineContainer, MachinePower
 from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Figures, Reading
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.run import ProcessResult
+from tests.support.machines.machine_power import MachineContainer, MachinePower
 
 
 class Machine:

@@ -15,12 +15,12 @@ import annotated_types
 from nanny_ops.lab import pct
 from nanny_ops.lab.image import copy_image
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab, write_programs
-from nanny_ops.lab.machine_power import BY_CODE, PLACE, MachinePower
 from nanny_ops.lab.pve.conf import ConfTree
 from nanny_ops.lab.pve.state.guest import Figures, Guest
 from nanny_ops.lab.pve.state.guest_agent import Programs
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.lab.vm_simulation import SimulatedInside
+from tests.support.machines.machine_power import BY_CODE, PLACE, MachinePower
 
 #: Where a node has the cluster's files, and its programs.
 PMXCFS, PROGRAM_FOLDER = "/etc/pve", "/usr/sbin"
@@ -127,10 +127,10 @@ class MachineLab(Lab):
 
     def _serve(self) -> None:
         super()._serve()
-        key = json.loads((self.home / "door.json").read_text()) | {"ca_file": f"{PMXCFS}/pve-root-ca.pem"}
+        key = json.loads((self.home / "access.json").read_text()) | {"ca_file": f"{PMXCFS}/pve-root-ca.pem"}
         for node in self.nodes:
             machine = self.machines[node.name]
-            client = machine.rootfs / str(PLACE / "door.json").lstrip("/")
+            client = machine.rootfs / str(PLACE / "access.json").lstrip("/")
             client.touch(mode=0o600)
             client.write_text(json.dumps(key))
             units = machine.rootfs / "etc/systemd/system"

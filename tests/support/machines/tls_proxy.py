@@ -15,7 +15,7 @@ PIECE, DEADLINE = 65536, 10.0
 
 
 @dataclass
-class TlsDoor:
+class TlsProxy:
     """Passes what comes to ``address`` on to a port on loopback, asked for at each connection; a context manager.
 
     ``heard`` grows by all that is said, in both directions, where it is given.

@@ -17,9 +17,9 @@ from typing import NoReturn
 from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.lab import systemd_machine
 from nanny_ops.lab.child_process import show
-from nanny_ops.lab.testbed_keeper import OWNER, sweep
+from tests.support.molecule.testbed_keeper import OWNER, sweep
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 FOLDER = ROOT / "molecule"
 #: Commands that leave the machines up for inspection, until ``destroy``.
 KEEP_MACHINES = ("create", "prepare", "converge", "idempotence", "verify", "side-effect", "login", "list", "check")

@@ -38,7 +38,7 @@ class MachineContainer(Container):
         """Return the root of its file system as this host sees it."""
         return self.machine.rootfs / str(self.path / self.name / "rootfs").lstrip("/")
 
-    def create(self, image: Path, hostname: str) -> None:  # noqa: ARG002 - the machine does not see this host's files
+    def create(self, image: Path, hostname: str) -> None:
         """Create it from the machine's own image; ``image`` is ignored. Raises MachineError."""
         self._do("create", GUEST_IMAGE, hostname)
 

@@ -3,7 +3,7 @@
 import pytest
 
 from nanny_ops.errors import MachineError
-from nanny_ops.lab.rpm_repository import inside
+from tests.support.machines.rpm_repository import inside
 
 
 def test_a_root_without_the_programs_is_told(tmp_path):

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.lab import scenario
-from nanny_ops.lab.testbed_keeper import OWNER
+from tests.support.molecule import scenario
+from tests.support.molecule.testbed_keeper import OWNER
 
 
 def test_scenarios_are_directories_with_a_plan(tmp_path: Path) -> None:

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.lab import tree
-from nanny_ops.lab.tree import tree_hash
+from tests.support.machines import tree
+from tests.support.machines.tree import tree_hash
 
 
 @pytest.fixture

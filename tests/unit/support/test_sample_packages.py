@@ -1,6 +1,6 @@
 """The wares are a case that a naive upgrade gets wrong."""
 
-from nanny_ops.lab.sample_packages import INSTALLED, OFFERED, STUCK
+from tests.support.machines.sample_packages import INSTALLED, OFFERED, STUCK
 
 
 def test_there_is_something_of_each_kind():

@@ -77,7 +77,7 @@ def _token(url: str, ca_file: Path, password: str) -> str:
     with httpx.Client(base_url=url, verify=verify, timeout=30) as http:
         answer = http.post("/api/auth/login", json={"email": EMAIL, "password": password}).raise_for_status().json()
         headers = {"Authorization": f"Bearer {answer['access_token']}"}
-        body = {"name": "yard", "scopes": list(SCOPES)}
+        body = {"name": "testbed", "scopes": list(SCOPES)}
         created = http.post("/api/tokens", json=body, headers=headers).raise_for_status().json()
     secret: str = created["token"]
     return secret

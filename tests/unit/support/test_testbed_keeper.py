@@ -1,4 +1,4 @@
-"""When a yard ends by itself, and what is refused before one is made; one that stands is tried on whole machines."""
+"""When a testbed ends by itself, and what is refused before one is made; one that stands is tried on whole machines."""
 
 import fcntl
 import os
@@ -8,8 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from nanny_ops.errors import MachineError, SettingsError
-from nanny_ops.lab import systemd_machine, testbed_keeper
-from nanny_ops.lab.testbed_keeper import OWNER, Process, owner
+from nanny_ops.lab import systemd_machine
+from tests.support.molecule import testbed_keeper
+from tests.support.molecule.testbed_keeper import OWNER, Process, owner
 
 GONE = Process(os.getpid(), 1)
 NO_PLANE = SimpleNamespace(plane=None)
@@ -39,17 +40,17 @@ def test_the_owner_is_named_by_the_environment() -> None:
         (None, True, 0.0, "its time is over"),
     ],
 )
-def test_a_yard_ends_when_it_is_not_needed(
+def test_a_testbed_ends_when_it_is_not_needed(
     tmp_path: Path, needed_by: Process | None, noted: bool, until: float, reason: str
 ) -> None:
-    note = tmp_path / "yard.json"
+    note = tmp_path / "testbed.json"
     if noted:
         note.touch()
     assert testbed_keeper._linger(NO_PLANE, note, needed_by, until) == reason  # type: ignore[arg-type]
 
 
 def test_a_control_plane_that_ends_is_the_end(tmp_path: Path) -> None:
-    note = tmp_path / "yard.json"
+    note = tmp_path / "testbed.json"
     note.touch()
     child = SimpleNamespace(running=False, output=lambda: "no space left")
     with pytest.raises(MachineError, match="no space left"):
@@ -58,8 +59,8 @@ def test_a_control_plane_that_ends_is_the_end(tmp_path: Path) -> None:
 
 def test_what_makes_no_sense_is_refused_before_anything_is_made(tmp_path: Path) -> None:
     with pytest.raises(SettingsError):
-        testbed_keeper.start(tmp_path / "yard", b"{}", {})
-    assert not (tmp_path / "yard").exists()
+        testbed_keeper.start(tmp_path / "testbed", b"{}", {})
+    assert not (tmp_path / "testbed").exists()
     Process.of(os.getpid()).write(tmp_path / testbed_keeper.PROCESS)
     with pytest.raises(MachineError, match="already"):
         testbed_keeper.start(tmp_path, b'{"machines": [{"name": "a"}]}', {})
@@ -67,26 +68,26 @@ def test_what_makes_no_sense_is_refused_before_anything_is_made(tmp_path: Path) 
 
 def test_only_what_nobody_holds_is_swept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(systemd_machine, "remove_abandoned", list)
-    for name in ("nanny-yard-held", "nanny-yard-left", "other"):
+    for name in ("nanny-testbed-held", "nanny-testbed-left", "other"):
         (tmp_path / name).mkdir()
         (tmp_path / name / testbed_keeper.LOCK).touch()
-    with (tmp_path / "nanny-yard-held" / testbed_keeper.LOCK).open() as held:
+    with (tmp_path / "nanny-testbed-held" / testbed_keeper.LOCK).open() as held:
         fcntl.flock(held, fcntl.LOCK_EX)
         testbed_keeper.sweep(tmp_path)
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["nanny-yard-held", "other"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["nanny-testbed-held", "other"]
 
 
 def test_a_wish_is_fulfilled_once(tmp_path: Path) -> None:
     switched: list[tuple[str, bool]] = []
-    yard = SimpleNamespace(switch=lambda name, on: switched.append((name, on)))
+    testbed = SimpleNamespace(switch=lambda name, on: switched.append((name, on)))
     for wish in ("cut a", "boot a"):
         (tmp_path / testbed_keeper.REQUEST).write_text(wish)
-        testbed_keeper.fulfil(tmp_path, yard)  # type: ignore[arg-type]
-        testbed_keeper.fulfil(tmp_path, yard)  # type: ignore[arg-type]
+        testbed_keeper.fulfil(tmp_path, testbed)  # type: ignore[arg-type]
+        testbed_keeper.fulfil(tmp_path, testbed)  # type: ignore[arg-type]
     assert switched == [("a", False), ("a", True)]
 
 
-def test_only_a_machine_of_a_yard_that_stands_is_switched(tmp_path: Path) -> None:
+def test_only_a_machine_of_a_testbed_that_stands_is_switched(tmp_path: Path) -> None:
     with pytest.raises(MachineError, match="No testbed"):
         testbed_keeper.switch(tmp_path, "cut", "a")
     (tmp_path / testbed_keeper.PLAN).write_bytes(b'{"machines": [{"name": "a"}]}')

@@ -3,8 +3,8 @@
 import hashlib
 import tarfile
 
-from nanny_ops.lab.pacman_repository import offer
-from nanny_ops.lab.sample_packages import OFFERED
+from tests.support.machines.pacman_repository import offer
+from tests.support.machines.sample_packages import OFFERED
 
 
 def test_the_database_tells_of_each_package_what_is_in_the_folder(tmp_path):

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from nanny_ops.errors import MachineError
-from nanny_ops.lab.sample_packages import INSTALLED, OFFERED, STUCK, SamplePackage
 from nanny_ops.machine.run import run
+from tests.support.machines.sample_packages import INSTALLED, OFFERED, STUCK, SamplePackage
 
 #: Its path in the root, and that of the packages that are installed initially.
 OFFER, OLD = "srv/rpm", "srv/rpm-old"

@@ -11,11 +11,11 @@ import pytest
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.fleet.proxmox import node
-from nanny_ops.lab.simulated_cluster import SimulatedCluster
 from nanny_ops.protocol.drain import HaRules
+from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
-from tests.integration.control.test_maintenance_and_drain_api import node_agent
+from tests.integration.control.test_maintenance_api import node_agent
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ import tarfile
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from nanny_ops.lab.rpm_repository import inside
-from nanny_ops.lab.sample_packages import INSTALLED, OFFERED, SamplePackage
+from tests.support.machines.rpm_repository import inside
+from tests.support.machines.sample_packages import INSTALLED, OFFERED, SamplePackage
 
 #: Its path in the root, and that of the packages that are installed initially.
 OFFER, OLD = "srv/arch", "srv/arch-old"

@@ -5,8 +5,8 @@ import inspect
 import shutil
 from pathlib import Path
 
-from nanny_ops.lab import pacman_repository, rpm_repository, sample_packages
 from nanny_ops.lab.image import INIT, debootstrapped, made_once
+from tests.support.machines import pacman_repository, rpm_repository, sample_packages
 
 SUITE = "trixie"
 PACKAGES = ("dnf", "dnf-plugins-core", "zypper", "pacman-package-manager", "rpm", "createrepo-c", "busybox-static")

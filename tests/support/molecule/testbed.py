@@ -9,17 +9,18 @@ from pathlib import Path
 from typing import Any, Self
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.lab import systemd_machine, testbed_plan
+from nanny_ops.lab import systemd_machine
 from nanny_ops.lab.image import must
-from nanny_ops.lab.machine_lab import MachineLab
 from nanny_ops.lab.machine_network import MachineNetwork, free_network
 from nanny_ops.lab.machine_note import MachineNote
 from nanny_ops.lab.systemd_machine import FOLDER, SystemdMachine
-from nanny_ops.lab.testbed_plan import MachinePlan, TestbedPlan
-from nanny_ops.lab.testbed_plane import TestbedPlane, serve_plane
+from tests.support.machines.machine_lab import MachineLab
+from tests.support.molecule import testbed_plan
+from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
+from tests.support.molecule.testbed_plane import TestbedPlane, serve_plane
 
 #: The directory of the package, which machines may read.
-CODE = Path(__file__).parents[1]
+CODE = Path(__file__).parents[3] / "nanny_ops"
 #: Machines that boot at once; more only slow each other down on two cores.
 BOOTING = 2
 #: Number of networks to try; one of 4096 is chosen that no other testbed uses.
@@ -116,7 +117,7 @@ class Testbed:
         return network
 
     def _make_key(self) -> None:
-        make = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "yard", "-f", str(self.key_file)]
+        make = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "testbed", "-f", str(self.key_file)]
         must(make, KEY_DEADLINE)
 
     def _boot(self, opening: contextlib.ExitStack, network: MachineNetwork) -> None:

@@ -2,10 +2,10 @@
 
 ``cut DIRECTORY NAME`` ends a machine as a power failure does, ``boot DIRECTORY NAME`` starts it again.
 
-``python -m nanny_ops.lab.testbed_keeper start DIRECTORY`` reads a plan (testbed_plan.py) from stdin and returns
-when the machines are up and described in ``DIRECTORY/yard.json``. A testbed ends, and leaves nothing behind, when it is
-stopped, when its ``yard.json`` is removed, when the process with the number in ``NANNY_YARD_FOR`` has ended, and after
-:data:`LIFETIME` at the latest. The next ``start`` or ``stop`` removes what is left of one that was killed.
+``python -m tests.support.molecule.testbed_keeper start DIRECTORY`` reads a plan (testbed_plan.py) from stdin and
+returns when the machines are up and described in ``DIRECTORY/testbed.json``. A testbed ends, and leaves nothing behind,
+when it is stopped, when its ``testbed.json`` is removed, when the process with the number in ``NANNY_TESTBED_FOR`` has
+ended, and after :data:`LIFETIME` at the latest. The next ``start`` or ``stop`` removes what a killed one has left.
 """
 
 import argparse
@@ -24,20 +24,21 @@ from typing import NoReturn
 import httpx
 
 from nanny_ops.errors import MachineError, NannyError, SettingsError
-from nanny_ops.lab import systemd_machine, testbed_plan
+from nanny_ops.lab import systemd_machine
 from nanny_ops.lab.child_process import Child
 from nanny_ops.lab.cleanup import start_ticks
 from nanny_ops.lab.image import cache_dir
 from nanny_ops.lab.mounts import remove_tree
-from nanny_ops.lab.testbed import Testbed
+from tests.support.molecule import testbed_plan
+from tests.support.molecule.testbed import Testbed
 
 #: The variable with the PID of the testbed's owner; the testbed ends with that process.
-OWNER = "NANNY_YARD_FOR"
-PLAN, NOTE, PROCESS, LOG = "plan.json", "yard.json", "keeper.pid", "yard.log"
+OWNER = "NANNY_TESTBED_FOR"
+PLAN, NOTE, PROCESS, LOG = "plan.json", "testbed.json", "keeper.pid", "testbed.log"
 #: The file with a request: ``cut`` or ``boot``, and a machine's name. It is removed when the request is done.
 REQUEST = "wish"
 #: Prefix of the name of a testbed's directory, and the file in it that its process holds locked.
-SCRATCH, LOCK = "nanny-yard-", "lock"
+SCRATCH, LOCK = "nanny-testbed-", "lock"
 #: Seconds until the machines are up: images may have to be built first, a few minutes each.
 START_DEADLINE = 1200.0
 #: Seconds that a stopping testbed has to remove everything.
@@ -103,7 +104,7 @@ def start(directory: Path, plan: bytes, environ: Mapping[str, str]) -> None:
     for stale in (NOTE, LOG, REQUEST):
         (directory / stale).unlink(missing_ok=True)
     (directory / PLAN).write_bytes(plan)
-    argv = [sys.executable, "-m", "nanny_ops.lab.testbed_keeper", "keep", str(directory)]
+    argv = [sys.executable, "-m", "tests.support.molecule.testbed_keeper", "keep", str(directory)]
     child = Child("the testbed", argv, environ, directory / LOG)
     up = False
     try:

@@ -17,7 +17,7 @@ from nanny_ops.lab.demo_guest import prepared_image
 from nanny_ops.lab.emulated_machine import boot_files
 from nanny_ops.lab.image import cache_dir, debian_image
 from nanny_ops.lab.machine_image import machine_image
-from nanny_ops.lab.manager_image import manager_image
+from tests.support.machines.manager_image import manager_image
 
 #: Name -> what makes it in a cache. Tests of every tier that boots something find theirs here.
 IMAGES: dict[str, Callable[[Path], Path]] = {

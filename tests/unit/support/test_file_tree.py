@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from nanny_ops.lab.file_tree import differences, of_system, snapshot
+from tests.support.machines.file_tree import differences, of_system, snapshot
 
 
 def test_what_came_went_and_changed_is_told(tmp_path: Path) -> None:
