@@ -71,7 +71,7 @@ def fill(database: Database, now: datetime) -> None:
     for table, rows in _rows(targets, micros(now)):
         while some := list(islice(rows, CHUNK)):
             database.write_now(lambda tx, table=table, some=some: tx.connection.execute(insert(table), some))
-    database.write_now(lambda tx: _seal(tx, micros(now)))
+    database.write_now(lambda tx: _seal(tx, now))
 
 
 def _agent(cluster: int, node: int, heard: datetime) -> Agent:
@@ -281,7 +281,7 @@ def _audited(now: int) -> Iterator[dict[str, Any]]:
         yield {**vars(row), "hash": prev}
 
 
-def _seal(tx: Tx, now: int) -> None:
+def _seal(tx: Tx, now: datetime) -> None:
     """Let the log itself write its last entry, so that the head is signed."""
     newest = tx.connection.execute(audit.select().order_by(audit.c.seq.desc()).limit(1)).one()
     tx.shared[audit_head.name] = (newest.seq, newest.hash, True)

@@ -26,7 +26,7 @@ from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.store import START, Calendar
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
@@ -99,7 +99,9 @@ def _add_schedules(tx: Tx) -> None:
     at, day = micros(NOW), 86_400_000_000
     events = [(at + number * day, at + number * day + day // 12, "Patch night") for number in range(1000)]
     for request in PREVIEWS:
-        calendar = Calendar(position=START, events=events, known_until=2 * at, refresh_at=2 * at)
+        calendar = Calendar(
+            position=START, events=events, known_until=from_micros(2 * at), refresh_at=from_micros(2 * at)
+        )
         window_service.create(tx, PERSON, request, NOW, [calendar] if request.calendar else [])
     first, _ = schedule_service.draft(tx, PERSON, "", _request(), NOW)
     for number in range(SCHEDULES):

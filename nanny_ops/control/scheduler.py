@@ -95,9 +95,7 @@ async def _expire(ticker: Ticker) -> None:
     for _ in await ticker.database.write(lambda tx: breaker.sweep(tx, bounds_of(ticker.settings).rest, ticker.clock())):
         ticker.counts.rests.inc()
     await ticker.database.write(lambda tx: node_claim.sweep(tx, ticker.clock()))
-    ticker.counts.duplicates.set(
-        await ticker.database.read(lambda tx: duplicate_store.count(tx, micros(ticker.clock())))
-    )
+    ticker.counts.duplicates.set(await ticker.database.read(lambda tx: duplicate_store.count(tx, ticker.clock())))
     ticker.counts.resting.set(await ticker.database.read(open_count))
     while silent := await ticker.database.write(lambda tx: leases.mark_expired(tx, ticker.clock())):
         for order in silent:

@@ -5,7 +5,9 @@ from email.utils import parsedate_to_datetime
 
 from nanny_ops.errors import ValidationFailed
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+#: The smallest step between two times.
+TICK = timedelta.resolution
 
 
 def now() -> datetime:
@@ -16,6 +18,11 @@ def now() -> datetime:
 def stamp(instant: datetime) -> str:
     """Format a time with milliseconds and ``Z``."""
     return instant.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def stamp_optional(instant: datetime | None) -> str | None:
+    """Format a time as :func:`stamp` does; None stays None."""
+    return None if instant is None else stamp(instant)
 
 
 def parse_stamp(text: str) -> datetime:
@@ -50,13 +57,13 @@ def _http_date(text: str | None) -> datetime | None:
 
 def micros(instant: datetime) -> int:
     """Return microseconds since 1970, exactly."""
-    gap = instant - _EPOCH
+    gap = instant - EPOCH
     return (gap.days * 86_400 + gap.seconds) * 1_000_000 + gap.microseconds
 
 
 def from_micros(value: int) -> datetime:
     """Convert microseconds since 1970 to a time."""
-    return _EPOCH + timedelta(microseconds=value)
+    return EPOCH + timedelta(microseconds=value)
 
 
 def stamp_micros(value: int | None) -> str | None:

@@ -17,7 +17,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import approval
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import user as wire
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import stamp
 
 
 def local(tx: Tx, team: str = "") -> Person:
@@ -72,11 +72,11 @@ def change(tx: Tx, person: Person, user_id: str, request: wire.UserChange, now: 
         _give_role(tx, person, before, request.role, request.team_id or person.chosen, now)
     if request.disabled is not None and request.disabled != before.disabled:
         spare_admins(tx, person, before, "close" if request.disabled else "open")
-        ends = {"sessions_since": micros(now)} if request.disabled else {}
-        user_store.change(tx, before.id, disabled=request.disabled, updated_at=micros(now), **ends)
+        ends = {"sessions_since": now} if request.disabled else {}
+        user_store.change(tx, before.id, disabled=request.disabled, updated_at=now, **ends)
         audit.note(tx, "user.disable" if request.disabled else "user.enable", before.id, now, email=before.email)
     if request.name is not None and (name := users.printable(request.name)) != before.name:
-        user_store.change(tx, before.id, name=name or before.name, updated_at=micros(now))
+        user_store.change(tx, before.id, name=name or before.name, updated_at=now)
         audit.note(tx, "user.rename", before.id, now, email=before.email)
     approval.drop_lapsed(tx, now)
     after = user_store.get(tx, before.id) or before
@@ -90,7 +90,7 @@ def set_password(tx: Tx, person: Person, user_id: str, hashed: str, now: datetim
         raise NotFound(f"There is no account '{user_id[:64]}'.")
     if user.id != person.id:
         require_current_rights(tx, person)
-    user_store.change(tx, user.id, password_hash=hashed, sessions_since=micros(now), updated_at=micros(now))
+    user_store.change(tx, user.id, password_hash=hashed, sessions_since=now, updated_at=now)
     audit.note(tx, "user.password", user.id, now, email=user.email)
     return user
 
@@ -100,7 +100,7 @@ def remove(tx: Tx, person: Person, user_id: str, now: datetime) -> User:
     user = visible(tx, person, user_id)
     require_current_rights(tx, person)
     spare_admins(tx, person, user, "remove")
-    token_store.revoke_owned(tx, user.id, micros(now))
+    token_store.revoke_owned(tx, user.id, now)
     team_store.leave_all(tx, user.id)
     user_store.remove(tx, user.id)
     audit.note(tx, "user.remove", user.id, now, email=user.email)
@@ -118,8 +118,8 @@ def to_response(tx: Tx, user: User) -> wire.User:
         disabled=user.disabled,
         roles=(roles := team_store.roles_of(tx, user.id)),
         team_names={team_id: name for team_id, name in team_store.names(tx).items() if team_id in roles},
-        created_at=stamp(from_micros(user.created_at)),
-        updated_at=stamp(from_micros(user.updated_at)),
+        created_at=stamp(user.created_at),
+        updated_at=stamp(user.updated_at),
     )
 
 
@@ -145,7 +145,7 @@ def _give_role(tx: Tx, person: Person, user: User, role: str, named: str, now: d
     if (user.is_admin, roles.get(where)) == (is_global, role):
         return
     spare_admins(tx, person, user, "change")
-    user_store.change(tx, user.id, is_admin=is_global, updated_at=micros(now))
+    user_store.change(tx, user.id, is_admin=is_global, updated_at=now)
     if user.is_admin:  # a former admin of the installation stays only in the given team
         team_store.leave_all(tx, user.id)
     team_store.leave(tx, user.id, where)

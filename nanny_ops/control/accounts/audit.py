@@ -16,7 +16,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.audit import Actor, AuditEntry
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import from_micros, stamp
 
 #: Prefixes of actions that change somebody's rights: other control planes must drop their cached sessions.
 RIGHTS = frozenset({"agent", "logout", "refresh", "revoke", "team", "token", "user"})
@@ -26,7 +26,7 @@ READING = timedelta(minutes=10)
 
 def note(tx: Tx, action: str, resource: str, now: datetime, team_id: str = "", **detail: Any) -> None:
     """Log an action of the transaction's caller; ``detail`` holds texts and numbers, never secrets."""
-    audit_store.append(tx, micros(now), action, resource, team_id, detail)
+    audit_store.append(tx, now, action, resource, team_id, detail)
     if action.partition(".")[0] in RIGHTS:
         event_store.notify_others(tx)
 
@@ -39,7 +39,7 @@ def note_sign_in(tx: Tx, user: User, now: datetime, **detail: Any) -> None:
 
 def is_fresh(tx: Tx, caller: Principal, action: str, resource: str, now: datetime) -> bool:
     """Check whether this was logged within the last minutes, so that following an output does not fill the log."""
-    return audit_store.is_logged(tx, action, resource, caller.id, micros(now - READING))
+    return audit_store.is_logged(tx, action, resource, caller.id, now - READING)
 
 
 def caller(principal: Principal | None, peer: str, request_id: str) -> Caller:

@@ -4,7 +4,7 @@ import secrets
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import structlog
@@ -18,7 +18,6 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.grouped_read import GroupedRead
 from nanny_ops.errors import AgentRevoked, Forbidden, TokenExpired, TokenInvalid, Unavailable
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import ACCESS_TOKEN_LIFETIME
 
 log = structlog.get_logger()
@@ -103,14 +102,14 @@ class Sessions:
 
     async def _look_up_opaque(self, secret: str, now: datetime) -> tuple[Principal, Claims]:
         found, principal = await self._database.read(lambda tx: _holder(tx, secret, now))
-        since = micros(now) - tokens.LAST_USED_INTERVAL * 1_000_000
+        since = now - timedelta(seconds=tokens.LAST_USED_INTERVAL)
         if found.last_used_at is None or found.last_used_at <= since:
             try:
-                await self._database.write(lambda tx: token_store.touch(tx, found.id, micros(now), since))
+                await self._database.write(lambda tx: token_store.touch(tx, found.id, now, since))
             except Unavailable as error:  # users must still be able to read while the disk is full
                 log.warning("use of a token not noted", token=found.id, reason=error.message)
         audience: Audience = "agent" if found.kind == "agent" else "user"
-        return principal, Claims(principal.id, audience, found.id, found.expires_at // 1_000_000)
+        return principal, Claims(principal.id, audience, found.id, int(found.expires_at.timestamp()))
 
     def forget(self, subject: str) -> None:
         """Evict a user, agent or token from the cache; call it when their rights have changed."""
@@ -184,7 +183,7 @@ def _person(tx: Tx, user_id: str, issued: float | None = None) -> Person:
         raise TokenInvalid
     if user.disabled:
         raise Forbidden("This account is disabled.")
-    if issued is not None and user.sessions_since is not None and round(issued * 1_000_000) < user.sessions_since:
+    if issued is not None and user.sessions_since is not None and issued < user.sessions_since.timestamp():
         raise TokenInvalid("The password was changed since; sign in again.")
     return as_person(tx, user)
 

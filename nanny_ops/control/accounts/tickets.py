@@ -11,7 +11,6 @@ from nanny_ops.control.accounts.keyring import Keyring
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import TokenInvalid
-from nanny_ops.protocol.clock import micros
 
 #: Seconds in which a ticket must be used, and for which the browser that used it may reconnect.
 LIFETIME, COOKIE_LIFETIME = 60, 24 * 3600
@@ -26,7 +25,7 @@ def issue(keyring: Keyring, user_id: str, token: str, now: datetime) -> str:
 async def redeem(database: Database, keyring: Keyring, ticket: str, now: datetime) -> str:
     """Use up a ticket, for all control planes of the database, and return its token. Raises TokenInvalid."""
     content = _read(keyring, "ticket", ticket, now, LIFETIME)
-    kept_until = micros(now + timedelta(hours=1))  # longer than it lives, as clocks of control planes may differ
+    kept_until = now + timedelta(hours=1)  # longer than it lives, as clocks of control planes may differ
     if not await database.write(lambda tx: user_store.revoke_token(tx, content["id"], kept_until), durable=False):
         raise TokenInvalid(REFUSED)
     return str(content["token"])

@@ -20,7 +20,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.errors import Conflict, Forbidden, NotFound, TokenExpired, TokenInvalid, ValidationFailed
 from nanny_ops.protocol import token as wire
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.token import AGENT_PREFIX, OPERATOR_PREFIX, EnrollmentTokenRequest, TokenRequest
 
 #: Kinds of tokens by the route that lists them.
@@ -78,14 +78,14 @@ def revoke(tx: Tx, person: Person, token_id: str, kinds: tuple[str, ...], now: d
         raise NotFound(f"There is no token '{token_id}'.")
     person.allow("admin" if found.kind == "operator" and found.id != person.token_id else "enrol")
     if found.revoked_at is None:
-        token_store.change(tx, found.id, revoked_at=micros(now))
+        token_store.change(tx, found.id, revoked_at=now)
         audit.note(tx, "token.revoke", found.id, now, found.team_id, kind=found.kind, name=found.name)
     return token_store.get(tx, token_id, seen) or found
 
 
 def sign_out(tx: Tx, token_id: str, now: datetime) -> None:
     """Revoke the token of a request that signs out."""
-    token_store.change(tx, token_id, revoked_at=micros(now))
+    token_store.change(tx, token_id, revoked_at=now)
     audit.note(tx, "logout", token_id, now)
 
 
@@ -96,14 +96,14 @@ def presented(tx: Tx, secret: str, now: datetime) -> Token:
         raise TokenInvalid
     if found.revoked_at is not None:
         raise TokenInvalid("This token was revoked.")
-    if found.expires_at <= micros(now):
+    if found.expires_at <= now:
         raise TokenExpired("This token has expired; create a new one.")
     return found
 
 
 def spend(tx: Tx, token: Token, now: datetime) -> None:
     """Count one enrolment. Raises Forbidden if the token is used up."""
-    if not token_store.spend(tx, token.id, micros(now)):
+    if not token_store.spend(tx, token.id, now):
         raise Forbidden("This enrolment token is used up; create a new one.")
 
 
@@ -124,7 +124,7 @@ def condition(token: Token, now: datetime) -> wire.Condition:
     """Return whether a token can be used, or why not."""
     if token.revoked_at is not None:
         return "revoked"
-    if token.expires_at <= micros(now):
+    if token.expires_at <= now:
         return "expired"
     return "used_up" if token.max_uses is not None and token.uses >= token.max_uses else "usable"
 
@@ -133,10 +133,10 @@ def to_response(token: Token, now: datetime) -> wire.Token:
     """Return a token as the API shows it."""
     known = {name: value for name, value in vars(token).items() if name != "hash"}
     instants: dict[str, Any] = {
-        "created_at": stamp(from_micros(token.created_at)),
-        "expires_at": stamp(from_micros(token.expires_at)),
-        "revoked_at": stamp_micros(token.revoked_at),
-        "last_used_at": stamp_micros(token.last_used_at),
+        "created_at": stamp(token.created_at),
+        "expires_at": stamp(token.expires_at),
+        "revoked_at": stamp_optional(token.revoked_at),
+        "last_used_at": stamp_optional(token.last_used_at),
     }
     return wire.Token(**{**known, **instants, "condition": condition(token, now)})
 
@@ -179,8 +179,8 @@ def issue(tx: Tx, kind: wire.Kind, now: datetime, expires: datetime, **values: A
         id=f"token-{uuid.uuid4()}",
         kind=kind,
         hash=digest(secret),
-        created_at=micros(now),
-        expires_at=micros(expires),
+        created_at=now,
+        expires_at=expires,
         **values,
     )
     token_store.add(tx, token)

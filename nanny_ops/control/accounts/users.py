@@ -16,7 +16,6 @@ from nanny_ops.control.accounts.keyring import SESSION_LIFE, Claims
 from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.errors import Conflict, LoginFailed, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros
 
 MIN_PASSWORD_LENGTH = 10
 ROLES = ("viewer", "operator", "admin")
@@ -49,10 +48,9 @@ def add(
         raise ValidationFailed(f"'{role}' is not a role; choose one of {', '.join(ROLES)}.", field="role")
     if user_store.by_email(tx, email) is not None:
         raise Conflict(f"There is an account for {email} already.")
-    at_now = micros(now)
-    team_store.ensure_default(tx, at_now)
+    team_store.ensure_default(tx, now)
     known_as, is_global = printable(name) or local, role == "admin" and not team_id
-    user = user_store.User(f"user-{uuid.uuid4()}", email, known_as, password_hash, is_global, False, at_now, at_now)
+    user = user_store.User(f"user-{uuid.uuid4()}", email, known_as, password_hash, is_global, False, now, now)
     user_store.add(tx, user)
     team_store.join(tx, user.id, team_id or team_store.DEFAULT, role)
     audit.note(tx, "user.add", user.id, now, team_id, email=email, role=role)
@@ -76,7 +74,7 @@ async def authenticate(database: Database, email: str, password: str, now: datet
 def sign_out(tx: Tx, claims: Claims, now: datetime) -> None:
     """Revoke a signed access token, and with a person's token the whole session."""
     ends = datetime.fromtimestamp(claims.expires, UTC) + (SESSION_LIFE if claims.audience == "user" else timedelta())
-    user_store.revoke_token(tx, claims.jti, micros(ends))
+    user_store.revoke_token(tx, claims.jti, ends)
     audit.note(tx, "logout", claims.subject, now)
 
 
@@ -94,8 +92,8 @@ def to_response(user: user_store.User) -> dict[str, str]:
         "id": user.id,
         "email": user.email,
         "name": user.name,
-        "created_at": from_micros(user.created_at).isoformat().replace("+00:00", "Z"),
-        "updated_at": from_micros(user.updated_at).isoformat().replace("+00:00", "Z"),
+        "created_at": user.created_at.isoformat().replace("+00:00", "Z"),
+        "updated_at": user.updated_at.isoformat().replace("+00:00", "Z"),
     }
 
 

@@ -13,7 +13,6 @@ from nanny_ops.control.accounts.users import operates
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.user import LeftBehind
 
 
@@ -55,7 +54,7 @@ def _made_in(tx: Tx, team_id: str, now: datetime) -> list[LeftBehind]:
                 user_id=token.created_by,
                 agent_id=token.agent_id,
             )
-            for token in token_store.of_machines(tx, team_id, micros(now))
+            for token in token_store.of_machines(tx, team_id, now)
             if tokens.condition(token, now) == "usable"
         ]
         return found + [

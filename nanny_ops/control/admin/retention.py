@@ -78,22 +78,22 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     After a long pause, or a shorter retention, millions are due: deleting in steps lets other writes run.
     """
     dropped = (
-        usage_store.delete_old(tx, micros(now - timedelta(days=RAW_DAYS))),
+        usage_store.delete_old(tx, now - timedelta(days=RAW_DAYS)),
         usage_store.delete_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
-        schedule_run_store.delete_old(tx, micros(now - timedelta(days=SCHEDULE_RUN_DAYS))),
-        llm_store.delete_old(tx, micros(now)),
-        notification_store.delete_old(tx, micros(now - timedelta(days=NOTIFICATION_DAYS))),
-        task_store.delete_old(tx, micros(now - timedelta(days=TASK_DAYS))),
-        metrics_store.delete_old(tx, micros(now - timedelta(hours=settings.metrics_retention_hours))),
-        event_store.delete_old(tx, micros(now - timedelta(hours=settings.event_retention_hours))),
+        schedule_run_store.delete_old(tx, now - timedelta(days=SCHEDULE_RUN_DAYS)),
+        llm_store.delete_old(tx, now),
+        notification_store.delete_old(tx, now - timedelta(days=NOTIFICATION_DAYS)),
+        task_store.delete_old(tx, now - timedelta(days=TASK_DAYS)),
+        metrics_store.delete_old(tx, now - timedelta(hours=settings.metrics_retention_hours)),
+        event_store.delete_old(tx, now - timedelta(hours=settings.event_retention_hours)),
     )
     if settings.play_report_days:
-        play_report_store.delete_old(tx, micros(now - timedelta(days=settings.play_report_days)))
+        play_report_store.delete_old(tx, now - timedelta(days=settings.play_report_days))
     play_report_store.delete_excess(tx, MAX_ROWS)
     threads.delete_old(tx, settings, now)
     snapshot_store.delete_old(tx, micros(now - timedelta(days=KEPT_DAYS)))
     storage_store.delete_old(tx, micros(now - timedelta(days=STORAGE_DAYS)))
     inventory_store.delete_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
-    enrollment_store.delete_expired_codes(tx, micros(now - timedelta(hours=DEVICE_CODE_HOURS)))
-    user_store.delete_expired_tokens(tx, micros(now))
+    enrollment_store.delete_expired_codes(tx, now - timedelta(hours=DEVICE_CODE_HOURS))
+    user_store.delete_expired_tokens(tx, now)
     return max(dropped) >= DELETE_BATCH

@@ -30,7 +30,7 @@ from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.rollouts import approval
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import team as wire
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.user import Role
 
@@ -50,9 +50,7 @@ def page(tx: Tx, person: Person, limit: int, offset: int, name: str = "") -> tup
 
 def detail(tx: Tx, person: Person, team: Team, now: datetime) -> wire.TeamDetail:
     """Return a team with counts of its content."""
-    return wire.TeamDetail(
-        **vars(to_response(person, team)), content=team_content_store.count(tx, team.id, micros(now))
-    )
+    return wire.TeamDetail(**vars(to_response(person, team)), content=team_content_store.count(tx, team.id, now))
 
 
 def to_response(person: Person, team: Team) -> wire.Team:
@@ -63,7 +61,7 @@ def to_response(person: Person, team: Team) -> wire.Team:
         role=person.roles.get(team.id) or ("admin" if person.is_admin else ""),  # a new team is in nobody's roles yet
         agents=team.agents,
         members=team.members,
-        created_at=stamp(from_micros(team.created_at)),
+        created_at=stamp(team.created_at),
     )
 
 
@@ -77,7 +75,7 @@ def add(tx: Tx, person: Person, request: wire.TeamRequest, now: datetime) -> Tea
     _require_installation_admin(tx, person)
     name = _free(tx, request.name)
     team_id = f"team-{uuid.uuid4()}"
-    team_store.add(tx, team_id, name, micros(now))
+    team_store.add(tx, team_id, name, now)
     audit.note(tx, "team.add", team_id, now, team_id, name=name)
     return _get(tx, team_id)
 
@@ -103,7 +101,7 @@ def remove(tx: Tx, person: Person, named: str, outputs: Outputs, now: datetime, 
     if team.id == team_store.DEFAULT:
         raise Conflict(f"The team '{team.name}' is built in and cannot be removed; it can be renamed.")
     proxmox_store.lock(tx)
-    left = team_content_store.count(tx, team.id, micros(now))
+    left = team_content_store.count(tx, team.id, now)
     if remaining := {kind: left[kind] for kind in left if not purge or kind in BLOCKING_CONTENT}:
         listed = ", ".join(f"{number} {kind if number > 1 else kind[:-1]}" for kind, number in remaining.items())
         raise Conflict(

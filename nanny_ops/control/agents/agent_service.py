@@ -17,7 +17,7 @@ from nanny_ops.control.fleet.store import fact_store, proxmox_store
 from nanny_ops.errors import Conflict, Forbidden, NotFound, Unavailable
 from nanny_ops.protocol import agent as wire
 from nanny_ops.protocol.agent import BreakerState, UnreadSection
-from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
+from nanny_ops.protocol.clock import from_micros, micros, stamp_micros, stamp_optional
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER, AgentStatus
 
 #: Sections that an agent must be able to read; without them nothing else of a cluster is known.
@@ -65,7 +65,7 @@ def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
     if agent.status != "revoked":
         proxmox_store.lock(tx)  # before the agent's row, as a report does
         agent_store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
-        enrollment_store.revoke_families(tx, agent.id, micros(now))
+        enrollment_store.revoke_families(tx, agent.id, now)
         audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
         duplicate_store.delete_for_agent(tx, agent.id)
         node_claim.release(tx, agent, now)
@@ -87,7 +87,7 @@ def confirm(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
 
 def duplicated(tx: Tx, found: Sequence[Agent], now: datetime) -> Mapping[str, Duplicate]:
     """Return, by agent id, which of these agents are duplicates."""
-    return duplicate_store.get_many(tx, [agent.id for agent in found], micros(now))
+    return duplicate_store.get_many(tx, [agent.id for agent in found], now)
 
 
 def unread(tx: Tx, found: Sequence[Agent]) -> Mapping[str, list[UnreadSection]]:
@@ -114,7 +114,7 @@ def status(agent: Agent, now: datetime, duplicate: Duplicate | None = None) -> A
         kernel_version=agent.kernel_version,
         health_status=health(agent.last_seen, now),
         duplicate_identity=duplicate is not None,
-        duplicate_identity_since=stamp_micros(duplicate.since) if duplicate else None,
+        duplicate_identity_since=stamp_optional(duplicate.since) if duplicate else None,
     )
 
 

@@ -64,13 +64,13 @@ def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
     agent = agent_store.find(tx, agent_id)
     if agent is None or agent.status == "revoked":
         return
-    until = micros(now + EXPIRY) if reason == REPLACED else None
-    known = duplicate_store.get_many(tx, [agent_id], micros(now)).get(agent_id)
+    until = now + EXPIRY if reason == REPLACED else None
+    known = duplicate_store.get_many(tx, [agent_id], now).get(agent_id)
     if known is not None:
         if known.until is not None or reason == COPIED:
             duplicate_store.put(tx, replace(known, until=until, reason=reason))
         return
-    duplicate_store.put(tx, Duplicate(agent_id, agent.team_id, micros(now), until, reason))
+    duplicate_store.put(tx, Duplicate(agent_id, agent.team_id, now, until, reason))
     detail = {"agent_id": agent_id, "hostname": agent.hostname, "since": stamp(now), "reason": reason}
     payload = {"action": "create", "record": detail}
     event_store.log(
@@ -81,7 +81,7 @@ def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
         agent,
         "agent.duplicate",
         now,
-        reason=explain(duplicate_store.get_many(tx, [agent_id], micros(now))[agent_id]),
+        reason=explain(duplicate_store.get_many(tx, [agent_id], now)[agent_id]),
     )
     log.warning("duplicate identity", agent=agent_id, hostname=agent.hostname, reason=reason)
 
@@ -89,7 +89,7 @@ def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
 def clear(tx: Tx, agent_id: str, now: datetime) -> bool:
     """Let an agent get orders again; return whether it was a duplicate."""
     agent = agent_store.find(tx, agent_id)
-    if agent is None or not duplicate_store.get_many(tx, [agent_id], micros(now)):
+    if agent is None or not duplicate_store.get_many(tx, [agent_id], now):
         return False
     duplicate_store.delete_for_agent(tx, agent_id)
     _emit(tx, agent, "agent.confirmed", now)
@@ -110,7 +110,7 @@ def explain(duplicate: Duplicate) -> str:
 
 def refusal(tx: Tx, team_id: str, agent_id: str, now: datetime) -> str:
     """Return why an agent gets no orders; empty if it does."""
-    found = tx.found(("duplicates", team_id), lambda: duplicate_store.of_team(tx, team_id, micros(now))).get(agent_id)
+    found = tx.found(("duplicates", team_id), lambda: duplicate_store.of_team(tx, team_id, now)).get(agent_id)
     return f"The agent is a duplicate. {explain(found)}" if found else ""
 
 

@@ -7,7 +7,7 @@ registers must match the data that the user saw.
 import secrets
 import uuid
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts import audit, tokens
@@ -27,7 +27,7 @@ from nanny_ops.errors import (
     NotFound,
     SlowDown,
 )
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.enrollment import (
     DEVICE_CODE_LIFETIME,
     POLL_INTERVAL,
@@ -62,11 +62,11 @@ def start(tx: Tx, request: DeviceAuthStart, peer: str, public_url: str, now: dat
     """Start a request and return its device code and user code."""
     device_code, user_code = str(uuid.uuid4()), _free_user_code(tx)
     claims = {"hostname": request.hostname, "all_ips": list(request.all_ips), "name": request.name}
-    expires = micros(now + timedelta(seconds=DEVICE_CODE_LIFETIME))
+    expires = now + timedelta(seconds=DEVICE_CODE_LIFETIME)
     enrollment_store.add_code(
         tx,
         enrollment_store.DeviceCode(
-            digest(device_code), user_code, "pending", claims, peer, POLL_INTERVAL, None, micros(now), expires
+            digest(device_code), user_code, "pending", claims, peer, POLL_INTERVAL, None, now, expires
         ),
     )
     page = f"{public_url}/device"
@@ -87,8 +87,8 @@ def describe(tx: Tx, person: Person, user_code: str, now: datetime) -> dict[str,
         "user_code": code.user_code,
         "claimed": code.claims,
         "peer": code.peer,
-        "requested_at": from_micros(code.created_at).isoformat().replace("+00:00", "Z"),
-        "expires_in": (code.expires_at - micros(now)) // 1_000_000,
+        "requested_at": code.created_at.isoformat().replace("+00:00", "Z"),
+        "expires_in": (code.expires_at - now) // timedelta(seconds=1),
     }
 
 
@@ -104,7 +104,7 @@ def decide(tx: Tx, person: Person, user_code: str, *, allow: bool, now: datetime
         code.device_hash,
         status="approved" if allow else "denied",
         decided_by=person.id,
-        decided_at=micros(now),
+        decided_at=now,
         team_id=team_id,
     )
     claimed = str(code.claims.get("hostname", ""))
@@ -149,7 +149,7 @@ def register_with_token(
     elif agent.status == "revoked":
         raise AgentRevoked
     else:  # only the last response counts: a client that repeats has lost the earlier one
-        enrollment_store.revoke_families(tx, agent.id, micros(now))
+        enrollment_store.revoke_families(tx, agent.id, now)
     return _tokens(tx, keyring, _family(tx, agent, now), now)
 
 
@@ -175,24 +175,24 @@ def refresh(tx: Tx, request: Refresh, keyring: Keyring, now: datetime) -> Outcom
             )
         )
     if claims.generation < family.generation - 1:
-        enrollment_store.change_family(tx, family.id, revoked_at=micros(now))
+        enrollment_store.change_family(tx, family.id, revoked_at=now)
         duplicate_service.flag(tx, agent.id, duplicate_service.COPIED, now)
         audit.note(tx, "refresh.reused", agent.id, now, agent.team_id, hostname=agent.hostname)
         return Outcome(refusal=InvalidGrant("This refresh token was used before; enrol the agent again."))
     newest = max(family.generation, claims.generation + 1)
-    enrollment_store.change_family(tx, family.id, generation=newest, used_at=micros(now))
+    enrollment_store.change_family(tx, family.id, generation=newest, used_at=now)
     return Outcome(_tokens(tx, keyring, replace(family, generation=newest), now))
 
 
 def identity(tx: Tx, agent: HostAgent, expires: float) -> AgentIdentity:
     """Return the agent that a token belongs to; ``expires`` in seconds since the epoch."""
-    until = stamp(from_micros(round(expires * 1_000_000)))
+    until = stamp(datetime.fromtimestamp(expires, UTC))
     return AgentIdentity(agent_id=agent.id, expires_at=until, signing_keys=offered(tx, agent.team_id))
 
 
 def _undecided(tx: Tx, user_code: str, now: datetime) -> enrollment_store.DeviceCode:
     code = enrollment_store.code_by_user(tx, "".join(sign for sign in user_code.upper() if sign.isalnum()))
-    if code is None or code.expires_at <= micros(now):
+    if code is None or code.expires_at <= now:
         raise NotFound("No agent is waiting with this code. Codes expire after ten minutes.")
     if code.status != "pending":
         raise Conflict("This code was already allowed or denied; start the enrolment again on the machine.")
@@ -204,13 +204,14 @@ def _refusal(code: enrollment_store.DeviceCode, now: datetime) -> Exception | No
         return InvalidGrant("This device code was already used.")
     if code.status == "denied":
         return AccessDenied()
-    if code.expires_at <= micros(now):
+    if code.expires_at <= now:
         return ExpiredToken()
     return None
 
 
 def _polled(tx: Tx, code: enrollment_store.DeviceCode, request: Register, peer: str, now: datetime) -> Exception:
-    early = code.polled_at is not None and micros(now) - code.polled_at < code.poll_interval * 900_000  # 10 % jitter
+    # Agents add a jitter of 10 %.
+    early = code.polled_at is not None and now - code.polled_at < timedelta(seconds=code.poll_interval) * 0.9
     # Show the user the data of the poll if the first request had none.
     fields = {
         name: getattr(request, name) for name in (*IDENTITY_FIELDS, "platform", "version") if getattr(request, name)
@@ -218,7 +219,7 @@ def _polled(tx: Tx, code: enrollment_store.DeviceCode, request: Register, peer: 
     enrollment_store.change_code(
         tx,
         code.device_hash,
-        polled_at=micros(now),
+        polled_at=now,
         poll_interval=code.poll_interval + (PENALTY if early else 0),
         claims={**fields, **{name: value for name, value in code.claims.items() if value}},
         peer=peer,
@@ -254,9 +255,7 @@ def _enroll(tx: Tx, request: Register | RegisterWithToken, now: datetime, **valu
 
 
 def _family(tx: Tx, agent: agent_store.Agent, now: datetime) -> enrollment_store.RefreshFamily:
-    family = enrollment_store.RefreshFamily(
-        uuid.uuid4().hex, agent.id, agent.team_id, 1, secrets.token_hex(16), micros(now)
-    )
+    family = enrollment_store.RefreshFamily(uuid.uuid4().hex, agent.id, agent.team_id, 1, secrets.token_hex(16), now)
     enrollment_store.add_family(tx, family)
     return family
 
@@ -271,7 +270,7 @@ def _tokens(tx: Tx, keyring: Keyring, family: enrollment_store.RefreshFamily, no
 
 
 def _is_stale(family: enrollment_store.RefreshFamily, now: datetime) -> bool:
-    return from_micros(family.used_at or family.created_at) + timedelta(days=REFRESH_DAYS) <= now
+    return (family.used_at or family.created_at) + timedelta(days=REFRESH_DAYS) <= now
 
 
 def _free_user_code(tx: Tx) -> str:

@@ -19,7 +19,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agent import ReportedPolicy
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import EPOCH, TICK, stamp
 from nanny_ops.protocol.policy import JobToken, PolicyReport
 
 #: Age from which a reported policy is not used to refuse orders.
@@ -31,7 +31,7 @@ def get_policy(tx: Tx, agent: Agent) -> ReportedPolicy | None:
     reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
     if reported is None:
         return None
-    return ReportedPolicy(**vars(_restored(reported)), reported_at=stamp(from_micros(reported.at)))
+    return ReportedPolicy(**vars(_restored(reported)), reported_at=stamp(reported.at))
 
 
 def require_allowed(
@@ -46,7 +46,7 @@ def require_allowed(
 ) -> None:
     """Raise Conflict if the agent's recently reported policy forbids such an order at any time."""
     reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
-    if reported is None or from_micros(reported.at) < now - MAX_REPORT_AGE:
+    if reported is None or reported.at < now - MAX_REPORT_AGE:
         return
     policy = _restored(reported)
     target = "host" if vmid is None else str(vmid)
@@ -77,10 +77,10 @@ def _restored(report: policy_store.ReportedPolicy) -> PolicyReport:
 
 def ingest(tx: Tx, agent: HostAgent, report: PolicyReport, now: datetime) -> None:
     """Store the policy that an agent reports now; it replaces earlier ones whatever their timestamps."""
-    at = max(micros(now), (policy_store.get_last_time(tx, agent.id) or 0) + 1)
-    policy_store.put(tx, row(agent.id, agent.team_id, report, from_micros(at)))
+    at = max(now, (policy_store.get_last_time(tx, agent.id) or EPOCH) + TICK)
+    policy_store.put(tx, row(agent.id, agent.team_id, report, at))
 
 
 def row(agent_id: str, team_id: str, report: PolicyReport, at: datetime) -> dict[str, Any]:
     """Return a report as a row for :func:`nanny_ops.control.agents.store.policy_store.insert_statement`."""
-    return {"agent_id": agent_id, "team_id": team_id, "body": asdict(report), "at": micros(at)}
+    return {"agent_id": agent_id, "team_id": team_id, "body": asdict(report), "at": at}

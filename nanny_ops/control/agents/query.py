@@ -30,7 +30,7 @@ class Recorded:
     """The agents that a step places orders for, and those whose policy forbids one, with the time of that report."""
 
     ordered: set[str] = field(default_factory=set)
-    forbidden: dict[str, int] = field(default_factory=dict)
+    forbidden: dict[str, datetime] = field(default_factory=dict)
 
 
 _RECORDED: ContextVar[Recorded | None] = ContextVar("noted", default=None)
@@ -53,7 +53,7 @@ def record_order(agent_id: str) -> None:
         noted.ordered.add(agent_id)
 
 
-def record_forbidden(agent: Agent, reported_at: int) -> None:
+def record_forbidden(agent: Agent, reported_at: datetime) -> None:
     """Record that the policy reported at this time forbids an order, if the agent supports queries."""
     if (noted := _RECORDED.get()) is not None and QUESTIONS in agent.features:
         noted.forbidden[agent.id] = reported_at
@@ -85,7 +85,7 @@ def request_inventory(tx: Tx, ended: StoredOrder, now: datetime) -> None:
         ask(tx, [member.id for member, _, _ in members], "proxmox", now)
 
 
-def unanswered(tx: Tx, reported_at: Mapping[str, int]) -> set[str]:
+def unanswered(tx: Tx, reported_at: Mapping[str, datetime]) -> set[str]:
     """Return the agents that have not reported their policy again since these instants."""
     found = {agent_id: policy_store.get_last_time(tx, agent_id) for agent_id in reported_at}
     return {agent_id for agent_id, at in found.items() if at == reported_at[agent_id]}

@@ -8,7 +8,7 @@ from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.chat import ChatSession, SessionMessage
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import micros, stamp
 
 #: A new stream replays a turn up to this age, so that a client may send before it subscribes.
 RECENT = timedelta(seconds=30)
@@ -24,7 +24,7 @@ def session(tx: Tx, person: Person, chat_id: str) -> ChatSession:
         SessionMessage(
             role=message.role,
             content=message.content,
-            timestamp=stamp(from_micros(message.created_at)),
+            timestamp=stamp(message.created_at),
             tools_used=message.metadata.get("tools_used", []) if message.role == "assistant" else None,
         )
         for message in thread_store.list_messages(tx, thread.id, thread.message_count, 0)

@@ -15,7 +15,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import thread as wire
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, TICK, from_micros
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.thread import TITLE_LENGTH, MessageRole, ThreadRequest
 
@@ -24,7 +24,6 @@ UNTITLED = "New conversation"
 SHORT_TITLE = 60
 #: Keys of metadata that the control plane sets; a client may send back what it has read.
 RESERVED = frozenset({"title", "status", "archived_at", "chat_id", "user_id"})
-SECOND = 1_000_000
 
 
 def create(tx: Tx, person: Person, request: ThreadRequest, now: datetime, chat_id: str = "") -> Thread:
@@ -32,7 +31,7 @@ def create(tx: Tx, person: Person, request: ThreadRequest, now: datetime, chat_i
     person.allow("read")
     if not person.teams:
         raise Forbidden("You are in no team; ask an admin to add you to one.")
-    thread = _build(person.id, DEFAULT if DEFAULT in person.teams else min(person.teams), micros(now))
+    thread = _build(person.id, DEFAULT if DEFAULT in person.teams else min(person.teams), now)
     thread = replace(thread, chat_id=chat_id, teams=" ".join(sorted(person.teams)), **_changes(thread, request, now))
     thread_store.add(tx, thread)
     return thread
@@ -40,7 +39,7 @@ def create(tx: Tx, person: Person, request: ThreadRequest, now: datetime, chat_i
 
 def create_for_investigation(tx: Tx, investigation: StoredOrder) -> None:
     """Give the person who has ordered an investigation a thread about it."""
-    thread = _build(investigation.created_by, investigation.team_id, investigation.created_at)
+    thread = _build(investigation.created_by, investigation.team_id, from_micros(investigation.created_at))
     title = _title_from(f"Investigation: {investigation.request['issue']}")
     thread_store.add(tx, replace(thread, title=title, metadata={"investigation_id": investigation.id}))
 
@@ -79,7 +78,7 @@ def update(tx: Tx, person: Person, thread_id: str, request: ThreadRequest, now: 
     """Rename, annotate, archive or restore a thread. Raises NotFound, Forbidden, ValidationFailed."""
     thread_store.lock(tx)
     thread = get(tx, person, thread_id)
-    changes = {**_changes(thread, request, now), "updated_at": max(micros(now), thread.updated_at)}
+    changes = {**_changes(thread, request, now), "updated_at": max(now, thread.updated_at)}
     thread_store.change(tx, thread.id, **changes)
     return replace(thread, **changes)
 
@@ -105,7 +104,7 @@ def append(
         role=role,
         content=UNSTORABLE.sub("\N{REPLACEMENT CHARACTER}", content),  # answers quote what machines report
         metadata=metadata,
-        created_at=max(micros(now), thread.updated_at + 1),
+        created_at=max(now, thread.updated_at + TICK),
     )
     thread_store.add_message(tx, message)
     title = thread.title or _title_from(content)
@@ -122,21 +121,21 @@ def history(tx: Tx, person: Person, thread_id: str, limit: int) -> list[wire.Mes
 def delete_old(tx: Tx, settings: Settings, now: datetime) -> None:
     """Delete threads that are unused for as long as orders are kept, and those of removed accounts."""
     days = settings.operation_retention_days
-    thread_store.delete_old(tx, micros(now - timedelta(days=days)) if days else 0)
+    thread_store.delete_old(tx, now - timedelta(days=days) if days else EPOCH)
 
 
 def to_response(thread: Thread) -> wire.Thread:
     """Return a thread as the API shows it."""
     metadata = {**thread.metadata, "title": thread.title or UNTITLED, "status": "active"}
     if thread.archived_at is not None:
-        metadata |= {"status": "archived", "archived_at": thread.archived_at // SECOND}
+        metadata |= {"status": "archived", "archived_at": int(thread.archived_at.timestamp())}
     if thread.chat_id:
         metadata["chat_id"] = thread.chat_id
     return wire.Thread(
         id=thread.id,
         title=metadata["title"],
-        created_at=thread.created_at // SECOND,
-        updated_at=thread.updated_at // SECOND,
+        created_at=int(thread.created_at.timestamp()),
+        updated_at=int(thread.updated_at.timestamp()),
         metadata=metadata,
         message_count=thread.message_count,
     )
@@ -148,13 +147,13 @@ def to_message(message: Message) -> wire.Message:
         id=message.id,
         role=message.role,
         content=message.content,
-        created_at=message.created_at // SECOND,
+        created_at=int(message.created_at.timestamp()),
         metadata=message.metadata,
         run_id=message.run_key,
     )
 
 
-def _build(owner_id: str, team_id: str, at: int) -> Thread:
+def _build(owner_id: str, team_id: str, at: datetime) -> Thread:
     thread_id = f"thread_{uuid.uuid4().hex}"
     return Thread(id=thread_id, team_id=team_id, owner_id=owner_id, teams=team_id, created_at=at, updated_at=at)
 
@@ -173,7 +172,7 @@ def _changes(thread: Thread, request: ThreadRequest, now: datetime) -> dict[str,
     return {
         "title": title if title.strip() else thread.title,
         "metadata": {key: value for key, value in merged.items() if key not in RESERVED},
-        "archived_at": None if status == "active" else thread.archived_at or micros(now),
+        "archived_at": None if status == "active" else thread.archived_at or now,
     }
 
 

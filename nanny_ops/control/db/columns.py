@@ -1,5 +1,6 @@
 """Column types and helpers for table declarations."""
 
+from datetime import datetime
 from importlib import import_module
 
 from sqlalchemy import (
@@ -17,9 +18,12 @@ from sqlalchemy import (
 )
 from sqlalchemy.dialects.sqlite import Insert
 
+from nanny_ops.protocol.clock import from_micros, micros
+
 #: SQLite auto-increments only a column of exactly the type INTEGER.
 Sequence = BigInteger().with_variant(Integer, "sqlite")
-Instant = BigInteger
+#: Microseconds since 1970 that are read and written as the number; :class:`Instant` converts them.
+Micros = BigInteger
 Id = String(64)
 
 metadata = MetaData(
@@ -30,6 +34,25 @@ metadata = MetaData(
         "pk": "pk_%(table_name)s",
     }
 )
+
+
+class Instant(TypeDecorator[datetime]):
+    """A time with its zone, stored as microseconds since 1970 and read in UTC.
+
+    A value gets this type from the column that it is compared with or stored in. As an argument of an SQL function it
+    needs ``literal(value, Instant)``.
+    """
+
+    impl = Micros
+    cache_ok = True
+
+    def process_bind_param(self, value: datetime | None, _dialect: Dialect) -> int | None:
+        """Write a time as a number."""
+        return None if value is None else micros(value)
+
+    def process_result_value(self, value: int | None, _dialect: Dialect) -> datetime | None:
+        """Read a number as a time."""
+        return None if value is None else from_micros(value)
 
 
 class OptionalId(TypeDecorator[str]):
@@ -52,9 +75,14 @@ def team() -> "Column[str]":
     return Column("team_id", Id, ForeignKey("teams.id"), nullable=False)
 
 
-def instants(*names: str) -> "list[Column[int]]":
+def instants(*names: str) -> "list[Column[datetime]]":
     """Return nullable timestamp columns."""
     return [Column(name, Instant) for name in names]
+
+
+def micro_columns(*names: str) -> "list[Column[int]]":
+    """Return nullable columns of microseconds."""
+    return [Column(name, Micros) for name in names]
 
 
 def partial_index(name: str, *columns: str, where: str) -> Index:

@@ -14,18 +14,21 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
 import structlog
-from sqlalchemy import Column, ColumnElement, Connection, Engine, Executable, func, literal, select
+from sqlalchemy import Column, ColumnElement, Connection, Engine, Executable, func, literal, select, type_coerce
 from sqlalchemy.exc import DataError, DBAPIError, InterfaceError, OperationalError, StatementError
 
 from nanny_ops.control.db import storage_fault
 from nanny_ops.control.db.audit_actor import CALLER, SYSTEM, Caller
+from nanny_ops.control.db.columns import Micros
 from nanny_ops.control.db.engine import begin, make_engine
 from nanny_ops.control.db.transaction import Tx as Tx
 from nanny_ops.errors import BadRequest, DatabaseUnreachable, Unavailable
+from nanny_ops.protocol.clock import micros
 
 T = TypeVar("T")
 log = structlog.get_logger()
@@ -256,11 +259,12 @@ def sqlite_url(directory: Path) -> str:
     return f"sqlite:///{directory / 'nanny-ops.db'}"
 
 
-def oldest(instant: Column[int], before: int) -> ColumnElement[bool]:
+def oldest(column: Column[Any], before: datetime) -> ColumnElement[bool]:
     """Return a condition for the oldest rows before an instant; ties are included, so that it always makes progress."""
-    first = select(instant).where(instant < before).order_by(instant)
+    stored, end = type_coerce(column, Micros), micros(before)
+    first = select(stored).where(stored < end).order_by(stored)
     last = first.offset(DELETE_BATCH - 1).limit(1).scalar_subquery()
-    return instant <= func.coalesce(last, before - 1)
+    return stored <= func.coalesce(last, end - 1)
 
 
 def _new_future() -> tuple[asyncio.AbstractEventLoop, asyncio.Future[Any]]:

@@ -16,7 +16,7 @@ from nanny_ops.control.documents.store.corpus_store import CorpusRow, DocumentRo
 from nanny_ops.control.support.validators import check_storable
 from nanny_ops.errors import Conflict, DataInvalid, DataUnreadable, NotFound, RecordExists, TooLarge, ValidationFailed
 from nanny_ops.protocol import text_file
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.corpus import MAX_DOCUMENT, Corpus, CorpusRequest, Document, Hit
 
 #: The corpora that every team has, with their descriptions.
@@ -36,7 +36,7 @@ def create(tx: Tx, person: Person, request: CorpusRequest, now: datetime) -> Cor
     lock(tx, team_id)
     if len(corpus_store.of_teams(tx, [team_id])) >= MAX_CORPORA:
         raise Conflict(f"A team can have {MAX_CORPORA} corpora; delete one first.")
-    row = _apply(tx, CorpusRow(f"corpus-{uuid.uuid4()}", team_id, "", "", "", {}, micros(now)), request)
+    row = _apply(tx, CorpusRow(f"corpus-{uuid.uuid4()}", team_id, "", "", "", {}, now), request)
     corpus_store.add(tx, row)
     audit.note(tx, "corpus.create", row.id, now, team_id, name=row.name)
     return row
@@ -105,12 +105,14 @@ def add_document(tx: Tx, person: Person, key: str, parsed: Parsed, now: datetime
     used = corpus_store.count_chunks(tx, [row.id for row in corpus_store.of_teams(tx, [corpus.team_id])])
     if used + len(parsed.chunks) > MAX_CHUNKS:
         raise Conflict(f"A team's corpora can have {MAX_CHUNKS} passages; delete documents first.")
-    row = index(tx, corpus.id, parsed, UPLOAD, micros(now))
+    row = index(tx, corpus.id, parsed, UPLOAD, now)
     audit.note(tx, "document.create", row.id, now, corpus.team_id, corpus=corpus.id, sha256=row.sha256)
     return row, True
 
 
-def index(tx: Tx, corpus_id: str, parsed: Parsed, source: str, at: int, order_id: str | None = None) -> DocumentRow:
+def index(
+    tx: Tx, corpus_id: str, parsed: Parsed, source: str, at: datetime, order_id: str | None = None
+) -> DocumentRow:
     """Store a document, replacing one with the same text; the id depends only on the corpus and the text."""
     key = f"doc-{uuid.uuid5(uuid.NAMESPACE_OID, corpus_id + parsed.sha256)}"
     row = DocumentRow(
@@ -164,7 +166,7 @@ def to_response(tx: Tx, row: CorpusRow) -> Corpus:
         team_id=row.team_id,
         name=row.name,
         description=row.description,
-        created_at=stamp(from_micros(row.created_at)),
+        created_at=stamp(row.created_at),
         metadata=row.details,
         table_name=table_name(row),
         built_in=row.slug in BUILT_IN,
@@ -181,7 +183,7 @@ def to_document(row: DocumentRow, *, content: bool = False) -> Document:
         chunks=row.chunks,
         source=row.source,
         sha256=row.sha256,
-        created_at=stamp(from_micros(row.created_at)),
+        created_at=stamp(row.created_at),
         content=row.content if content else None,
     )
 

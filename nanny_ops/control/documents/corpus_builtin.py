@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import META, shipped_directory
 from nanny_ops.diagnosis.probes import PROBES
 from nanny_ops.diagnosis.rule import Rule, load_rules
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import from_micros, stamp_micros
 from nanny_ops.protocol.package_list import plain
 
 #: Investigations that one transaction indexes.
@@ -113,15 +113,17 @@ def _update(tx: Tx, team_id: str, now: datetime) -> None:
     rows = {row.slug: row for row in corpus_store.of_teams(tx, [team_id])}
     for name, description in corpus.BUILT_IN.items():
         if name not in rows:
-            rows[name] = CorpusRow(f"corpus-{uuid.uuid4()}", team_id, name, name, description, {}, micros(now), 0)
+            rows[name] = CorpusRow(f"corpus-{uuid.uuid4()}", team_id, name, name, description, {}, now, 0)
             corpus_store.add(tx, rows[name])
         if (row := rows[name]).digest != _digest(name):
             corpus_store.remove_documents(tx, row.id, source="shipped")
             for parsed in _shipped()[name]:
-                corpus.index(tx, row.id, parsed, "shipped", micros(now))
+                corpus.index(tx, row.id, parsed, "shipped", now)
             corpus_store.change(tx, row.id, digest=_digest(name), version=row.version + 1)
     incidents = rows["incidents"]
     for document_id in corpus_store.moved_investigations(tx, incidents):
         corpus_store.remove_documents(tx, incidents.id, id=document_id)
     for order in corpus_store.unindexed_investigations(tx, incidents, SCHEDULE, BATCH_SIZE):
-        corpus.index(tx, incidents.id, parse(incident(tx, order)), "investigation", order.updated_at, order.id)
+        corpus.index(
+            tx, incidents.id, parse(incident(tx, order)), "investigation", from_micros(order.updated_at), order.id
+        )

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
+from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
@@ -16,7 +17,7 @@ TIMEOUT, POLL_INTERVAL = 5.0, 0.1
 
 
 class _PolicyRefusal(Exception):
-    def __init__(self, reported_at: dict[str, int]) -> None:
+    def __init__(self, reported_at: dict[str, datetime]) -> None:
         super().__init__()
         self.reported_at = reported_at
 
@@ -75,7 +76,7 @@ def _request_rights_check(control: State, tx: Tx, ordered: Collection[str]) -> N
         query_service.request_rights_check(tx, due, now)
 
 
-async def _await_policies(control: State, reported_at: dict[str, int]) -> None:
+async def _await_policies(control: State, reported_at: dict[str, datetime]) -> None:
     """Ask agents for their policies and wait until all have answered or the timeout expires."""
     await control.database.write(lambda tx: query_service.ask(tx, reported_at, "policy", control.clock()))
     left, until = set(reported_at), asyncio.get_running_loop().time() + TIMEOUT

@@ -16,7 +16,7 @@ from nanny_ops.control.llm.chain import ModelChain
 from nanny_ops.control.llm.provider import ANSWER_TOKENS, Completion, Prompt
 from nanny_ops.control.llm.store import Entry
 from nanny_ops.errors import ModelFailed
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.llm_cache import CacheCounts, CacheStats, ModelConfig
 
 #: Seconds that a lease lasts, between its renewals, and between two polls of the lease of another control plane.
@@ -79,7 +79,7 @@ class ModelCache:
 
     def _find_or_lease(self, tx: Tx, entry: Entry) -> Entry | None:
         llm_store.lock(tx, entry.team_id)
-        found = llm_store.find(tx, entry.key, micros(self.clock()))
+        found = llm_store.find(tx, entry.key, self.clock())
         if found is None:
             self._put(tx, entry, LEASE)
         if found is None or found.answer is not None:
@@ -104,10 +104,10 @@ class ModelCache:
         if entry.answer is not None and options.enabled:
             self._put(tx, entry, options.ttl)
         else:
-            llm_store.put(tx, replace(entry, answer=None, expires_at=0))
+            llm_store.put(tx, replace(entry, answer=None, expires_at=EPOCH))
 
     def _put(self, tx: Tx, entry: Entry, seconds: int) -> None:
-        llm_store.put(tx, replace(entry, expires_at=micros(self.clock() + timedelta(seconds=seconds))))
+        llm_store.put(tx, replace(entry, expires_at=self.clock() + timedelta(seconds=seconds)))
 
 
 def stats(tx: Tx, teams: Collection[str], config: str | None = None) -> CacheStats:
@@ -124,7 +124,7 @@ def stats(tx: Tx, teams: Collection[str], config: str | None = None) -> CacheSta
 
 def clear(tx: Tx, person: Person, config: str | None, now: datetime) -> int:
     """Delete answers in the teams that the person administers; return how many. Raises Forbidden."""
-    deleted = {team_id: llm_store.clear(tx, team_id, config, micros(now)) for team_id in person.teams_for("admin")}
+    deleted = {team_id: llm_store.clear(tx, team_id, config, now) for team_id in person.teams_for("admin")}
     for team_id, number in deleted.items():
         audit.note(tx, "cache.clear", config or "all", now, team_id, entries=number)
     return sum(deleted.values())

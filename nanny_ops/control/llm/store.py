@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import delete, func, insert, select, update
@@ -10,6 +11,7 @@ from nanny_ops.control.db.database import Tx, oldest
 from nanny_ops.control.db.tables.llm_cache import llm_cache as entries
 from nanny_ops.control.db.tables.llm_cache import llm_cache_counts as counts
 from nanny_ops.control.db.tables.llm_cache import llm_cache_options
+from nanny_ops.protocol.clock import EPOCH
 
 
 @dataclass(frozen=True)
@@ -27,7 +29,7 @@ class Entry:
     key: str
     team_id: str
     config: str
-    expires_at: int = 0
+    expires_at: datetime = EPOCH
     answer: dict[str, str] | None = None
 
 
@@ -50,7 +52,7 @@ def lock(tx: Tx, team_id: str) -> None:
     tx.lock(f"model cache {team_id}")
 
 
-def find(tx: Tx, key: str, now: int) -> Entry | None:
+def find(tx: Tx, key: str, now: datetime) -> Entry | None:
     """Find an entry that has not expired."""
     row = tx.connection.execute(select(entries).where(entries.c.key == key, entries.c.expires_at > now)).first()
     return None if row is None else Entry(*row)
@@ -78,12 +80,12 @@ def get_counts(tx: Tx, teams: Collection[str]) -> dict[str, tuple[int, int]]:
     return {config: (int(hits), int(misses)) for config, hits, misses in rows}
 
 
-def clear(tx: Tx, team_id: str, config: str | None, now: int) -> int:
+def clear(tx: Tx, team_id: str, config: str | None, now: datetime) -> int:
     """Delete the valid answers of one configuration or of all; return how many."""
     query = delete(entries).filter_by(team_id=team_id).where(entries.c.answer.is_not(None), entries.c.expires_at > now)
     return tx.connection.execute(query.filter_by(config=config) if config else query).rowcount
 
 
-def delete_old(tx: Tx, now: int) -> int:
+def delete_old(tx: Tx, now: datetime) -> int:
     """Drop expired entries, a bounded number at once; return how many."""
     return tx.connection.execute(delete(entries).where(oldest(entries.c.expires_at, now))).rowcount

@@ -13,7 +13,6 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
 #: Seconds between two rounds: at least, so that a burst of events costs one; at most, since the clock may jump.
@@ -58,7 +57,7 @@ class Notifier:
             if unread:
                 await self.database.write(partial(outbox.collect, target_id=target_id, now=self.clock()))
                 seconds = 0
-            if (wait := (not_before - micros(self.clock())) / 1_000_000) > 0:
+            if (wait := (not_before - self.clock()).total_seconds()) > 0:
                 seconds = min(seconds, wait)
             elif target_id not in self._sending:
                 task = self._sending[target_id] = asyncio.create_task(self._drain(target_id), name=target_id)

@@ -19,7 +19,7 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Delivery, Target
 from nanny_ops.control.notifications.target import endpoint_of
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.notification import Notification, NotificationDelivery
 
 log = structlog.get_logger()
@@ -45,14 +45,14 @@ def collect(tx: Tx, target_id: str, now: datetime) -> None:
             messages.append(message.of_event(tx, event))
         if rule.wants_digest(target, event.payload["record"]) and (digest := message.digest(tx, event)):
             messages.append(digest)
-    notification_store.enqueue(tx, target.id, [asdict(item) for item in messages], micros(now))
+    notification_store.enqueue(tx, target.id, [asdict(item) for item in messages], now)
     notification_store.change(tx, target, last_seq=found[-1].seq)
 
 
 def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]] | None:
     """Acquire the lease of a target and return what to send; None if nothing is due."""
     target = notification_store.get(tx, target_id)
-    if target is None or not target.enabled or target.not_before > micros(now):
+    if target is None or not target.enabled or target.not_before > now:
         return None
     if not (due := notification_store.pending(tx, target.id, COMBINED if target.type == "apprise" else 1)):
         return None
@@ -65,15 +65,13 @@ def record(tx: Tx, claimed: Target, attempted: Sequence[Delivery], error: NannyE
     if target is None or target.claim != claimed.claim:
         return
     if error is None:
-        notification_store.record_attempt(tx, attempted, status="sent", error="", sent_at=micros(now))
+        notification_store.record_attempt(tx, attempted, status="sent", error="", sent_at=now)
         pause = MIN_INTERVAL if target.type == "apprise" else 0
-        notification_store.change(
-            tx, target, claim="", not_before=_after(now, pause), last_sent_at=micros(now), last_error=""
-        )
+        notification_store.change(tx, target, claim="", not_before=_after(now, pause), last_sent_at=now, last_error="")
         return
     rejected = error.details.get("status") in REJECTED
     notification_store.record_attempt(tx, attempted, status="failed" if rejected else "pending", error=error.message)
-    notification_store.give_up(tx, target.id, micros(now - GIVE_UP), error.message)
+    notification_store.give_up(tx, target.id, now - GIVE_UP, error.message)
     backoff = FIRST_RETRY * 2 ** min(attempted[0].attempts, 10) * random.uniform(0.8, 1)  # noqa: S311  jitter
     wait = 0 if rejected else min(MAX_RETRY, max(backoff, error.details.get("retry_after", 0)))
     notification_store.change(tx, target, claim="", not_before=_after(now, wait), last_error=error.message)
@@ -106,11 +104,11 @@ def to_response(delivery: Delivery) -> NotificationDelivery:
         status=delivery.status,
         attempts=delivery.attempts,
         error=delivery.error,
-        created_at=stamp(from_micros(delivery.created_at)),
-        sent_at=stamp_micros(delivery.sent_at),
+        created_at=stamp(delivery.created_at),
+        sent_at=stamp_optional(delivery.sent_at),
         message=Notification(**delivery.message),
     )
 
 
-def _after(now: datetime, seconds: float) -> int:
-    return micros(now + timedelta(seconds=seconds))
+def _after(now: datetime, seconds: float) -> datetime:
+    return now + timedelta(seconds=seconds)

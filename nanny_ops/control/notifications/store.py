@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import delete, exists, func, insert, select, union_all, update
@@ -15,6 +16,7 @@ from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.db.tables.schedule import offline_orders
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.patching.store import unprotected_store
+from nanny_ops.protocol.clock import EPOCH
 
 _UNREAD = exists().where(events.c.subject == "fleet:" + targets.c.team_id, events.c.seq > targets.c.last_seq)
 _QUEUED = exists().where(deliveries.c.target_id == targets.c.id, deliveries.c.status == "pending")
@@ -39,11 +41,11 @@ class Target:
     rules: list[Any] = field(default_factory=list)
     events: list[str] = field(default_factory=list)
     enabled: bool = False
-    created_at: int = 0
+    created_at: datetime = EPOCH
     last_seq: int = 0
-    not_before: int = 0
+    not_before: datetime = EPOCH
     claim: str = ""
-    last_sent_at: int | None = None
+    last_sent_at: datetime | None = None
     last_error: str = ""
 
 
@@ -56,8 +58,8 @@ class Delivery:
     status: Any
     attempts: int
     error: str
-    created_at: int
-    sent_at: int | None
+    created_at: datetime
+    sent_at: datetime | None
     message: dict[str, Any]
 
 
@@ -89,12 +91,12 @@ def remove(tx: Tx, target_id: str) -> None:
     tx.connection.execute(delete(targets).filter_by(id=target_id))
 
 
-def with_work(tx: Tx) -> list[tuple[str, int, bool]]:
+def with_work(tx: Tx) -> list[tuple[str, datetime, bool]]:
     """Return targets with unread events or a queue: id, earliest time to send, and whether events are unread."""
     return [(key, not_before, unread) for key, not_before, unread in tx.connection.execute(_WORK)]
 
 
-def enqueue(tx: Tx, target_id: str, messages: Sequence[dict[str, Any]], now: int) -> None:
+def enqueue(tx: Tx, target_id: str, messages: Sequence[dict[str, Any]], now: datetime) -> None:
     """Append messages to a target's queue."""
     row = {"target_id": target_id, "status": "pending", "attempts": 0, "error": "", "created_at": now}
     tx.execute(insert(deliveries), *({**row, "message": message} for message in messages))
@@ -112,13 +114,13 @@ def record_attempt(tx: Tx, attempted: Sequence[Delivery], **values: Any) -> None
     tx.connection.execute(update(deliveries).where(chosen).values(attempts=deliveries.c.attempts + 1, **values))
 
 
-def give_up(tx: Tx, target_id: str, before: int, error: str) -> None:
+def give_up(tx: Tx, target_id: str, before: datetime, error: str) -> None:
     """Mark the messages as failed that were queued before an instant."""
     old = update(deliveries).filter_by(target_id=target_id, status="pending").where(deliveries.c.created_at < before)
     tx.connection.execute(old.values(status="failed", error=error))
 
 
-def requeue(tx: Tx, target_id: str, now: int) -> None:
+def requeue(tx: Tx, target_id: str, now: datetime) -> None:
     """Queue the failed messages again."""
     failed = update(deliveries).filter_by(target_id=target_id, status="failed")
     tx.connection.execute(failed.values(status="pending", attempts=0, created_at=now))
@@ -167,6 +169,6 @@ def guest_of(tx: Tx, order_id: str) -> str:
     return tx.connection.execute(query.where(operations.c.id == order_id)).scalar() or ""
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Drop deliveries older than an instant, a bounded number at once; return how many."""
     return tx.connection.execute(delete(deliveries).where(oldest(deliveries.c.created_at, before))).rowcount

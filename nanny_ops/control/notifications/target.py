@@ -21,7 +21,7 @@ from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.support import secret_box
 from nanny_ops.errors import Conflict, NotFound, RecordExists, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, stamp, stamp_optional
 from nanny_ops.protocol.notification import NotificationChange, NotificationRequest, NotificationTarget
 
 MAX_TARGETS = 50
@@ -42,7 +42,7 @@ def create(
         raise RecordExists(f"A target named '{request.name}' exists; change it or choose another name.", field="name")
     if len(names) >= MAX_TARGETS:
         raise Conflict(f"A team can have {MAX_TARGETS} notification targets; remove one first.")
-    target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, created_at=micros(now))
+    target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, created_at=now)
     notification_store.add(tx, target)
     audit.note(tx, "notification.create", target.id, now, team_id, name=target.name, address=endpoint.address)
     return _apply(tx, target, request, endpoint)
@@ -61,7 +61,7 @@ def change(
 def retry(tx: Tx, person: Person, key: str, now: datetime) -> NotificationTarget:
     """Queue the failed messages again, and end the pause after a failure. Raises NotFound, Forbidden."""
     target = writable(tx, person, key)
-    notification_store.requeue(tx, target.id, micros(now))
+    notification_store.requeue(tx, target.id, now)
     audit.note(tx, "notification.retry", target.id, now, target.team_id)
     return _apply(tx, target, NotificationChange(), None)
 
@@ -110,9 +110,9 @@ def to_response(tx: Tx, target: Target) -> NotificationTarget:
         rules=target.rules,
         events=target.events,
         enabled=target.enabled,
-        created_at=stamp(from_micros(target.created_at)),
+        created_at=stamp(target.created_at),
         pending=notification_store.page(tx, target.id, 1, 0, "pending")[1],
-        last_sent_at=stamp_micros(target.last_sent_at),
+        last_sent_at=stamp_optional(target.last_sent_at),
         last_error=target.last_error,
     )
 
@@ -126,7 +126,7 @@ def _apply(
     values: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
     if request.enabled and not target.enabled:
         values["last_seq"] = event_store.last_seq(tx)
-    target = notification_store.change(tx, target, not_before=target.not_before if target.claim else 0, **values)
+    target = notification_store.change(tx, target, not_before=target.not_before if target.claim else EPOCH, **values)
     generated = None
     if endpoint or request.secret:
         target, generated = _set_endpoint(tx, target, endpoint or endpoint_of(tx, target), request.secret or "")

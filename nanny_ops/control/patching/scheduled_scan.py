@@ -89,7 +89,7 @@ def _is_lost(kept: Upkeep | None, scanners: Mapping[str, Agent], now: datetime) 
 def _targets(tx: Tx, team_id: str, now: datetime) -> Iterator[Target]:
     """Yield the targets of each agent that can scan: its host, then the guests that run on its node."""
     enrolled, _ = agent_store.page(tx, [team_id], patch_status.MAX_ROWS, 0)
-    duplicates = duplicate_store.of_team(tx, team_id, micros(now))
+    duplicates = duplicate_store.of_team(tx, team_id, now)
     capable = [
         agent
         for agent in enrolled

@@ -15,7 +15,7 @@ from nanny_ops.control.orders import output
 from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.control.playbooks.store.play_report_store import Report
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp
+from nanny_ops.protocol.clock import micros, parse_stamp, stamp
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.play_report import (
     MAX_CHARACTERS,
@@ -42,7 +42,7 @@ def ingest(tx: Tx, person: Person, request: PlayReportRequest, key: str, now: da
     idempotency = request_key.read(person, key, request)
     if (
         idempotency.name
-        and (earlier := play_report_store.by_request_key(tx, idempotency.name, request_key.since(now))) is not None
+        and (earlier := play_report_store.by_request_key(tx, idempotency.name, now - request_key.LIFETIME)) is not None
     ):
         idempotency.require_same(earlier.request_digest)
         return earlier, False
@@ -64,9 +64,9 @@ def ingest(tx: Tx, person: Person, request: PlayReportRequest, key: str, now: da
         left_out=request.left_out,
         ansible_version=plain(request.ansible_version),
         created_by=person.id,
-        created_at=micros(now),
-        started_at=micros(began),
-        ended_at=micros(ended),
+        created_at=now,
+        started_at=began,
+        ended_at=ended,
         request_key=idempotency.name,
         request_digest=idempotency.digest,
         body={
@@ -101,9 +101,9 @@ def to_response(report: Report) -> PlayReport:
         left_out=report.left_out,
         ansible_version=report.ansible_version,
         created_by=report.created_by,
-        created_at=stamp(from_micros(report.created_at)),
-        started_at=stamp(from_micros(report.started_at)),
-        ended_at=stamp(from_micros(report.ended_at)),
+        created_at=stamp(report.created_at),
+        started_at=stamp(report.started_at),
+        ended_at=stamp(report.ended_at),
     )
 
 

@@ -260,7 +260,7 @@ def issue_token(tx: Tx, run: StoredOrder, scopes: Sequence[Scope], now: datetime
 
 def revoke_tokens(tx: Tx, run: StoredOrder, now: datetime) -> None:
     """Revoke the tokens of a run."""
-    token_store.revoke_named(tx, run.team_id, _token_name(run), micros(now))
+    token_store.revoke_named(tx, run.team_id, _token_name(run), now)
 
 
 def _token_name(run: StoredOrder) -> str:

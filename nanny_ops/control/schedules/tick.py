@@ -25,7 +25,7 @@ async def advance_schedules(database: Database, clock: Callable[[], datetime]) -
 
 async def refresh_calendars(database: Database, clock: Callable[[], datetime]) -> None:
     """Read the calendars again that are due."""
-    if await database.read(lambda tx: window_store.stale_calendar(tx, micros(clock()))):
+    if await database.read(lambda tx: window_store.stale_calendar(tx, clock())):
         from nanny_ops.control.windows import calendar as window_calendar
 
         await window_calendar.refresh_stale(database, clock)

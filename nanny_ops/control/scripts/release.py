@@ -13,7 +13,7 @@ from nanny_ops.control.scripts.store import release_store, signature_store
 from nanny_ops.control.scripts.store.release_store import Release
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import release as wire
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.release import identifier
 from nanny_ops.protocol.signature import ALGORITHM, ScriptSignature, ScriptSignatures, release_message
 
@@ -32,10 +32,10 @@ def add(
         known = release_store.get(tx, release_id, [team_id])
     if known is not None:
         return known, False
-    release = Release(release_id, team_id, version, sha256, size, person.id, micros(now))
+    release = Release(release_id, team_id, version, sha256, size, person.id, now)
     release_store.add(tx, release, pieces)
     signed = signer.sign(release_message(release_id, sha256))
-    release_store.sign(tx, release_id, signature_store.row_id(None, signer.key_id), signed, micros(now))
+    release_store.sign(tx, release_id, signature_store.row_id(None, signer.key_id), signed, now)
     audit.note(tx, "release.add", release_id, now, team_id, sha256=sha256)
     return release, True
 
@@ -66,7 +66,7 @@ def accept(tx: Tx, person: Person, release_id: str, offered: ScriptSignature, no
     release = named(tx, release_id, person.teams)
     message = release_message(release.id, release.sha256)
     rows = signature.signing(tx, person, offered, message)
-    added = [release_store.sign(tx, release.id, key.id, offered.signature, micros(now), person.id) for key in rows]
+    added = [release_store.sign(tx, release.id, key.id, offered.signature, now, person.id) for key in rows]
     if any(added):
         audit.note(tx, "release.sign", release.id, now, release.team_id, key=offered.key_id, sha256=release.sha256)
     return any(added)
@@ -80,5 +80,5 @@ def to_response(release: Release) -> wire.Release:
         sha256=release.sha256,
         size=release.size,
         created_by=release.created_by,
-        created_at=stamp(from_micros(release.created_at)),
+        created_at=stamp(release.created_at),
     )

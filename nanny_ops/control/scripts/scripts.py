@@ -15,7 +15,7 @@ from nanny_ops.errors import NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.patch_scripts.distribution import SERVED, script_for
 from nanny_ops.protocol import text_file
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.patch import ScriptUpload, ScriptVersion
 
 #: A name becomes part of a URL.
@@ -43,7 +43,7 @@ def ship(tx: Tx, now: datetime) -> None:
                     sha256=checksum,
                     shipped=True,
                     families=list(SERVED[name]),
-                    created_at=micros(now),
+                    created_at=now,
                 ),
             )
 
@@ -79,7 +79,7 @@ def add(tx: Tx, person: Person, upload: ScriptUpload, now: datetime) -> tuple[Sc
         sha256=checksum,
         shipped=False,
         families=[],
-        created_at=micros(now),
+        created_at=now,
         created_by=person.id,
     )
     script_store.add(tx, script)
@@ -126,7 +126,7 @@ def to_response(script: Script) -> ScriptVersion:
         shipped=script.shipped,
         families=script.families,
         created_by=script.created_by,
-        created_at=stamp(from_micros(script.created_at)),
+        created_at=stamp(script.created_at),
     )
 
 

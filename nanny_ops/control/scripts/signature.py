@@ -12,7 +12,7 @@ from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.scripts.store.signature_store import Key
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.signature import (
     ALGORITHM,
     KEY_SIZE,
@@ -46,18 +46,18 @@ def adopt(tx: Tx, signer: Signer, now: datetime) -> None:
     if is_new:
         signature_store.add_key(
             tx,
-            Key(key_pk, signer.key_id, None, signer.public_key, OWN_NAME, is_control_plane=True, added_at=micros(now)),
+            Key(key_pk, signer.key_id, None, signer.public_key, OWN_NAME, is_control_plane=True, added_at=now),
         )
     own = {script_id: checksum for script_id, _, _, checksum in shipped_scripts()}
     for script_id, checksum in signature_store.unsigned(tx, key_pk):
         if is_new or own.get(script_id) == checksum:
-            signature_store.add(tx, script_id, key_pk, signer.sign(script_message(script_id, checksum)), micros(now))
+            signature_store.add(tx, script_id, key_pk, signer.sign(script_message(script_id, checksum)), now)
 
 
 def sign(tx: Tx, signer: Signer, script: Script, now: datetime) -> None:
     """Sign a script that was just added with the control plane's own key."""
     message = script_message(script.id, script.sha256)
-    signature_store.add(tx, script.id, signature_store.row_id(None, signer.key_id), signer.sign(message), micros(now))
+    signature_store.add(tx, script.id, signature_store.row_id(None, signer.key_id), signer.sign(message), now)
 
 
 def of_script(tx: Tx, script_id: str, teams: Collection[str], own_key: str) -> ScriptSignatures:
@@ -76,7 +76,7 @@ def accept(tx: Tx, person: Person, script_id: str, offered: ScriptSignature, now
     """Store a signature made elsewhere; return False if it exists. Raises NotFound, Forbidden, ValidationFailed."""
     script = named(tx, script_id, person.teams)
     keys = signing(tx, person, offered, script_message(script.id, script.sha256))
-    added = [signature_store.add(tx, script.id, key.id, offered.signature, micros(now), person.id) for key in keys]
+    added = [signature_store.add(tx, script.id, key.id, offered.signature, now, person.id) for key in keys]
     if any(added):
         audit.note(tx, "script.sign", script.id, now, script.team_id or "", key=offered.key_id, sha256=script.sha256)
     return any(added)
@@ -110,7 +110,7 @@ def add_key(tx: Tx, person: Person, upload: SigningKeyUpload, now: datetime) -> 
         public_key=upload.public_key,
         name=upload.name.replace("\0", ""),
         is_control_plane=False,
-        added_at=micros(now),
+        added_at=now,
         added_by=person.id,
     )
     signature_store.add_key(tx, key)
@@ -125,7 +125,7 @@ def endorse(tx: Tx, person: Person, key_name: str, offered: Endorsement, now: da
     _check(verifiers[0], message, offered.signature)
     for key in keys:
         for by in verifiers:
-            signature_store.add_endorsement(tx, key, by, offered.signature, micros(now))
+            signature_store.add_endorsement(tx, key, by, offered.signature, now)
     audit.note(tx, "key.endorse", keys[0].key_id, now, keys[0].team_id or "", by=offered.key_id)
     return keys[0]
 
@@ -141,7 +141,7 @@ def retire(tx: Tx, person: Person, key_name: str, own_key: str, now: datetime) -
             raise Forbidden("Only an admin of the installation may retire a key of the control plane.")
         person.allow("admin")
         if key.retired_at is None:
-            signature_store.retire_key(tx, key.id, micros(now))
+            signature_store.retire_key(tx, key.id, now)
             audit.note(tx, "key.retire", key.key_id, now, key.team_id or "", name=key.name)
     return _known(tx, person, key_name)[0]
 
@@ -174,9 +174,9 @@ def to_response(key: Key, endorsed_by: list[str]) -> SigningKeyEntry:
         public_key=key.public_key,
         name=key.name,
         origin=_origin(key),
-        added_at=stamp_micros(key.added_at) or "",
+        added_at=stamp(key.added_at),
         added_by=key.added_by,
-        retired_at=stamp_micros(key.retired_at),
+        retired_at=stamp_optional(key.retired_at),
         endorsed_by=endorsed_by,
     )
 

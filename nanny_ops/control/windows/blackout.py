@@ -32,14 +32,14 @@ class BlackoutCalendar:
         self._calendar = calendar
         self._latest_ends = list(accumulate((max(ends, begins + 1) for begins, ends, _ in calendar.events), max))
 
-    def find(self, since: int, until: int) -> Blackout | None:
-        """Return the first event that overlaps this time, in microseconds; what is not known blocks too."""
-        first, known_until = bisect_right(self._latest_ends, since), self._calendar.known_until
+    def find(self, since: datetime, until: datetime) -> Blackout | None:
+        """Return the first event that overlaps this time; what is not known blocks too."""
+        first, known_until = bisect_right(self._latest_ends, micros(since)), self._calendar.known_until
         for begins, ends, summary in self._calendar.events[first : first + 1]:
-            if begins < until:
+            if begins < micros(until):
                 return Blackout(f"Blackout in a calendar: {summary or 'an event'}.", from_micros(ends))
         if until > known_until:
-            return Blackout(f"A calendar is unknown after {from_micros(known_until):%F}.", FOREVER)
+            return Blackout(f"A calendar is unknown after {known_until:%F}.", FOREVER)
         return None
 
 
@@ -61,7 +61,7 @@ def find(
     for reason, day in _days(blackouts, first, last):
         midnight = datetime.combine(min(day, FOREVER.date()) + timedelta(days=1), time())
         return Blackout(reason, to_instant(midnight, zone))
-    return next(filter(None, (calendar.find(micros(start), micros(end)) for calendar in calendars)), None)
+    return next(filter(None, (calendar.find(start, end) for calendar in calendars)), None)
 
 
 def _days(blackouts: Blackouts, first: date, last: date) -> Iterator[tuple[str, date]]:

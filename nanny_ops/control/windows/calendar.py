@@ -18,7 +18,7 @@ from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.store import START, Calendar
 from nanny_ops.errors import NannyError, ValidationFailed
 from nanny_ops.machine.run import run
-from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.text_file import decode_ical
 from nanny_ops.protocol.window import MAX_CALENDAR, MAX_DURATION, CalendarSource, WindowRequest
 
@@ -54,29 +54,25 @@ async def read_all(
 async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> None:
     """Read each calendar again that is due; one that cannot be read keeps its events."""
     await database.write(calendar_url.seal_stored)  # after an upgrade all are due
-    while old := await database.read(lambda tx: window_store.stale_calendar(tx, micros(clock()))):
+    while old := await database.read(lambda tx: window_store.stale_calendar(tx, clock())):
         if window := await database.read(partial(window_store.get, key=old.window_id)):
             new = await _refresh(database, old, window.request["time_zone"], clock())
             await database.write(partial(window_service.update_calendar, window=window, old=old, new=new, now=clock()))
 
 
 async def _refresh(database: Database, old: Calendar, time_zone: str, now: datetime) -> Calendar:
-    later = micros(now + FETCH_INTERVAL)
+    later = now + FETCH_INTERVAL
     try:
         if old.note is None:  # expanded by the rules of an earlier release; the stored copy may be all there is
             with suppress(ValidationFailed):
                 old = await _expand(old, time_zone, now)
         url = await database.read(partial(calendar_url.unseal, calendar=old))
-        new = replace(old, content=await _fetch(url) if url else old.content, read_at=micros(now), error="")
-        if (
-            old.note is not None
-            and new.content == old.content
-            and old.known_until > micros(now + HORIZON - EXPAND_INTERVAL)
-        ):
+        new = replace(old, content=await _fetch(url) if url else old.content, read_at=now, error="")
+        if old.note is not None and new.content == old.content and old.known_until > now + HORIZON - EXPAND_INTERVAL:
             return replace(new, refresh_at=later)
         return await _expand(new, time_zone, now)
     except NannyError as error:
-        known_until = micros(from_micros(old.read_at) + STALE) if old.url else old.known_until
+        known_until = old.read_at + STALE if old.url else old.known_until
         return replace(old, error=error.message, refresh_at=later, known_until=known_until)
 
 
@@ -93,7 +89,7 @@ async def _resolve(source: CalendarSource, stored: Sequence[Calendar], now: date
     sent = (source.url or source.content).encode(errors="replace")
     content = await _fetch(url) if url else decode_ical(sent)
     digest = hashlib.sha256(sent).hexdigest()
-    return Calendar(position=START, digest=digest, url=url, content=content, read_at=micros(now))
+    return Calendar(position=START, digest=digest, url=url, content=content, read_at=now)
 
 
 async def _fetch(url: str) -> str:
@@ -116,8 +112,8 @@ async def _expand(calendar: Calendar, time_zone: str, now: datetime) -> Calendar
         calendar,
         events=answer["events"],
         note=answer["note"],
-        known_until=calendar.known_until if calendar.error else until,
-        refresh_at=micros(now + (FETCH_INTERVAL if calendar.url else EXPAND_INTERVAL)),
+        known_until=calendar.known_until if calendar.error else now + HORIZON,
+        refresh_at=now + (FETCH_INTERVAL if calendar.url else EXPAND_INTERVAL),
     )
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import bindparam, delete, insert, select, update
@@ -10,6 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import window_calendars
 from nanny_ops.control.db.tables.schedule import windows as rows
 from nanny_ops.control.db.transaction import total_of
+from nanny_ops.protocol.clock import EPOCH
 
 #: The position of the calendar that is the start rule; blackout calendars follow.
 START = 0
@@ -27,8 +29,8 @@ class Window:
     request: dict[str, Any]
     revision: int
     created_by: str
-    created_at: int
-    updated_at: int
+    created_at: datetime
+    updated_at: datetime
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,9 +48,9 @@ class Calendar:
     sealed: str = field(default="", repr=False)
     summary: str = ""
     note: str | None = ""
-    read_at: int = 0
-    known_until: int = 0
-    refresh_at: int = 0
+    read_at: datetime = EPOCH
+    known_until: datetime = EPOCH
+    refresh_at: datetime = EPOCH
     error: str = ""
     events: Sequence[tuple[int, int, str]] = ()
     content: str = field(default="", repr=False)
@@ -107,7 +109,7 @@ def put_calendars(tx: Tx, key: str, new: Sequence[Calendar]) -> None:
     tx.execute(insert(window_calendars), *({**vars(calendar), "window_id": key} for calendar in new))
 
 
-def stale_calendar(tx: Tx, now: int) -> Calendar | None:
+def stale_calendar(tx: Tx, now: datetime) -> Calendar | None:
     """Find a calendar that is due to be read again."""
     row = tx.connection.execute(_STALE, {"now": now}).first()
     return None if row is None else Calendar(**row._mapping)

@@ -16,7 +16,7 @@ from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.control.windows.store import Calendar, Window
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol import window as wire
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.window import WindowPreview, WindowRequest
 
 WINDOWS = definition.Definitions("window", window_store.find)
@@ -54,7 +54,7 @@ def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calend
     team_id = person.team_for("operator", "patch", request.team_id)
     definition.lock(tx, team_id)
     WINDOWS.check_name(tx, team_id, request.name, request.description, None)
-    body, at = asdict(replace(request, team_id=team_id)), micros(now)
+    body, at = asdict(replace(request, team_id=team_id)), now
     window = Window(f"window-{uuid.uuid4()}", team_id, request.name, body, definition.revision(), person.id, at, at)
     window_store.add(tx, window)
     window_store.put_calendars(tx, window.id, [calendar_url.seal(tx, window.id, item) for item in calendars])
@@ -73,7 +73,7 @@ def change(
     body = asdict(replace(request, team_id=old.team_id))
     if body == old.request:
         return old
-    new = replace(old, name=request.name, request=body, revision=definition.revision(), updated_at=micros(now))
+    new = replace(old, name=request.name, request=body, revision=definition.revision(), updated_at=now)
     window_store.change(tx, old.id, name=new.name, request=body, revision=new.revision, updated_at=new.updated_at)
     WINDOWS.log(tx, new, "change", "changed", now, fields=definition.changed_fields(old.request, body))
     return new
@@ -139,8 +139,8 @@ def to_response(window: Window, occurrences: Occurrences, now: datetime) -> wire
         next=occurrences.to_response(following) if following else None,
         warnings=_warnings(occurrences, now),
         created_by=window.created_by,
-        created_at=stamp(from_micros(window.created_at)),
-        updated_at=stamp(from_micros(window.updated_at)),
+        created_at=stamp(window.created_at),
+        updated_at=stamp(window.updated_at),
     )
 
 
@@ -152,5 +152,5 @@ def _warnings(occurrences: Occurrences, now: datetime) -> list[str]:
 def _warning(calendar: Calendar) -> str:
     return (
         f"A calendar cannot be read: {calendar.error} Unless that changes, the window stays closed after "
-        f"{from_micros(calendar.known_until):%F %R} UTC."
+        f"{calendar.known_until:%F %R} UTC."
     )

@@ -25,7 +25,7 @@ from nanny_ops.control.db.tables.core import memberships
 from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.settings_loader import load
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import now
 from tests.support import forked_program
 from tests.unit.control.sqlite_store import FILE, with_store
 
@@ -151,7 +151,7 @@ def _people(tx: Tx) -> None:
     for role in ROLES:
         users.add(tx, email(role), role, hashed, now())
     stranger = users.add(tx, email(STRANGER), "operator", hashed, now())
-    tx.connection.execute(team_table.insert().values(id="team-other", name="other", created_at=micros(now())))
+    tx.connection.execute(team_table.insert().values(id="team-other", name="other", created_at=now()))
     tx.connection.execute(memberships.delete().where(memberships.c.user_id == stranger.id))
     team_store.join(tx, stranger.id, "team-other", "operator")
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import httpx
 import pytest
 
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import TICK, now
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, make_server, sign_in
 
 START = {"action": "device-auth-start"}
@@ -82,7 +82,7 @@ def test_a_used_and_an_expired_code_are_refused(
 
     from nanny_ops.control.db.tables.core import device_codes
 
-    just_now = micros(now()) - 1  # retention may delete an older code at any moment
+    just_now = now() - TICK  # retention may delete an older code at any moment
     aged = update(device_codes).where(device_codes.c.user_code == late["user_code"]).values(expires_at=just_now)
     server.in_store(lambda tx: tx.connection.execute(aged).rowcount)
     expired = anonymous.post("/api/auth", json={"action": "register", "device_code": late["device_code"]})

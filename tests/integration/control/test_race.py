@@ -87,7 +87,7 @@ def address(postgres_url: str) -> str:
 def planes(address: str) -> Iterator[Planes]:
     made = Planes(emptied(address))
     schema.upgrade(made.one)
-    made.one.write_now(lambda tx: team_store.ensure_default(tx, micros(NOW)))
+    made.one.write_now(lambda tx: team_store.ensure_default(tx, NOW))
     batch_site.build(made.one, NOW)
     yield made
     for one in made.both:

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli.operator.agents import agent as agents
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import TICK, micros, now
 from nanny_ops.protocol.realtime import HEARTBEAT
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import Listener, deliver, eventually, listening, order
@@ -214,7 +214,7 @@ def test_past_retention_there_is_one_notice_and_what_is_open(
     with listening(server, agent) as stream:
         still_open = [order(operator, agent)["id"] for _ in range(2)]
         last = stream.next().id
-    server.in_store(lambda tx: event_store.delete_old(tx, micros(now()) + 1))
+    server.in_store(lambda tx: event_store.delete_old(tx, now() + TICK))
     still_open.append(order(operator, agent)["id"])
     with listening(server, agent, last_id=last) as stream:
         gap, *told = [stream.next() for _ in range(4)]

@@ -131,7 +131,7 @@ class Scene:
 
     def is_duplicate(self) -> bool:
         """Tell whether people are told that two machines share the agent's identity."""
-        now = micros(self.plane.clock())
+        now = self.plane.clock()
         return bool(self.plane.read(lambda tx: duplicate_store.get_many(tx, [self.agent], now)))
 
     def settled(self) -> bool:

@@ -11,6 +11,7 @@ from structlog.testing import capture_logs
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.tables import core as core_tables
+from nanny_ops.protocol.clock import EPOCH
 from tests.unit.control.app_fixtures import EMAIL, PASSWORD
 
 
@@ -48,7 +49,7 @@ def sign_in_as(fleet: TestClient, role: str, team: str = team_store.DEFAULT) -> 
     def add(tx: Any) -> None:
         user = users.add(tx, form["email"], role, users.hash_password(PASSWORD), control.clock())
         if team != team_store.DEFAULT:
-            tx.connection.execute(core_tables.teams.insert().values(id=team, name=team, created_at=0))
+            tx.connection.execute(core_tables.teams.insert().values(id=team, name=team, created_at=EPOCH))
             tx.connection.execute(core_tables.memberships.delete().where(core_tables.memberships.c.user_id == user.id))
             team_store.join(tx, user.id, team, role)
 

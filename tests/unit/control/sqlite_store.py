@@ -9,7 +9,6 @@ from pathlib import Path
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
-from nanny_ops.protocol.clock import micros
 
 #: The instant at which these tests begin.
 NOW = datetime(2026, 1, 31, 2, 0, tzinfo=UTC)
@@ -19,7 +18,7 @@ FILE = "nanny-ops.db"
 def migrate(database: Database) -> None:
     """Make the tables and the default team."""
     schema.upgrade(database)
-    database.write_now(lambda tx: team_store.ensure_default(tx, micros(NOW)))
+    database.write_now(lambda tx: team_store.ensure_default(tx, NOW))
 
 
 def with_store(folder: Path) -> Path:

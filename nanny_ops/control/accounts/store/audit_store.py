@@ -12,6 +12,7 @@ import hmac
 import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from functools import lru_cache, partial
 from operator import itemgetter
 from typing import Any
@@ -21,6 +22,7 @@ from sqlalchemy import ColumnElement, String, func, insert, inspect, select, tru
 from nanny_ops.control.db.audit_actor import Caller
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import audit, audit_head
+from nanny_ops.protocol.clock import micros
 
 #: Previous hash of the first row.
 ZERO_HASH = "0" * 64
@@ -41,7 +43,7 @@ LAST_SEQ = select(func.max(audit.c.seq))
 
 @dataclass(frozen=True)
 class Row:
-    """One entry; ``at`` in microseconds, ``detail`` is the text of a JSON object."""
+    """One entry; ``at`` is the number of microseconds that its hash covers, ``detail`` is the text of a JSON object."""
 
     seq: int
     at: int
@@ -75,7 +77,7 @@ class Verdict:
 
 @dataclass(frozen=True)
 class Filter:
-    """Filter for rows; ``teams`` None means all, also those of no team. Instants in microseconds."""
+    """Filter for rows; ``teams`` None means all, also those of no team."""
 
     teams: Collection[str] | None
     action: str = ""
@@ -101,7 +103,7 @@ class Filter:
         return found
 
 
-def append(tx: Tx, at: int, action: str, resource: str, team_id: str, detail: dict[str, Any]) -> None:
+def append(tx: Tx, at: datetime, action: str, resource: str, team_id: str, detail: dict[str, Any]) -> None:
     """Add a row about an action of the transaction's caller; it is committed together with the change."""
     last, prev, genuine = tx.shared.get(audit_head.name) or _head(tx)
     if not genuine:
@@ -142,10 +144,13 @@ def actions_after(tx: Tx, seq: int | None) -> tuple[int, set[str]]:
     return last, set(tx.connection.execute(done).scalars())
 
 
-def is_logged(tx: Tx, action: str, resource: str, actor: str, since: int) -> bool:
+def is_logged(tx: Tx, action: str, resource: str, actor: str, since: datetime) -> bool:
     """Check whether an action of an actor on an object was logged after an instant."""
     condition = (
-        (audit.c.object == resource) & (audit.c.action == action) & (audit.c.actor == actor) & (audit.c.at > since)
+        (audit.c.object == resource)
+        & (audit.c.action == action)
+        & (audit.c.actor == actor)
+        & (audit.c.at > micros(since))
     )
     return tx.connection.execute(select(audit.c.seq).where(condition).limit(1)).first() is not None
 
@@ -199,10 +204,10 @@ def _head(tx: Tx) -> tuple[int, str, bool]:
 
 
 def _add(
-    tx: Tx, last: int, prev: str, at: int, action: str, resource: str, team_id: str, detail: dict[str, Any]
+    tx: Tx, last: int, prev: str, at: datetime, action: str, resource: str, team_id: str, detail: dict[str, Any]
 ) -> tuple[int, str]:
     texts = {"action": action, "object": resource, "team_id": team_id}
-    row = {"seq": last + 1, "at": at, **_caller_columns(tx.caller), **_fitted(texts)}
+    row = {"seq": last + 1, "at": micros(at), **_caller_columns(tx.caller), **_fitted(texts)}
     row["detail"], row["prev"] = _SORTED.encode(detail), prev
     hashed = row["hash"] = _hash(_HASHED_VALUES(row))
     tx.execute(INSERT, row)

@@ -2,12 +2,14 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, delete, func, insert, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, memberships, teams, users
+from nanny_ops.protocol.clock import from_micros
 
 #: The team that exists from the start.
 DEFAULT = "team-default"
@@ -19,7 +21,7 @@ class Team:
 
     id: str
     name: str
-    created_at: int
+    created_at: datetime
     agents: int = 0
     members: int = 0
 
@@ -43,13 +45,13 @@ class Key:
     sealed: bytes
 
 
-def ensure_default(tx: Tx, now: int) -> None:
+def ensure_default(tx: Tx, now: datetime | int) -> None:
     """Create the team ``default`` if missing."""
     if tx.connection.execute(select(teams.c.id).where(teams.c.id == DEFAULT)).first() is None:
-        add(tx, DEFAULT, "default", now)
+        add(tx, DEFAULT, "default", from_micros(now) if isinstance(now, int) else now)
 
 
-def add(tx: Tx, team_id: str, name: str, now: int) -> None:
+def add(tx: Tx, team_id: str, name: str, now: datetime) -> None:
     """Write a new team."""
     tx.connection.execute(insert(teams).values(id=team_id, name=name, created_at=now))
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, Row, and_, false, func, insert, or_, select, update
@@ -13,7 +14,7 @@ from nanny_ops.control.db.transaction import has_prefix
 
 @dataclass(frozen=True)
 class Token:
-    """One token; ``kind`` is enrollment, agent or operator, instants are microseconds."""
+    """One token; ``kind`` is enrollment, agent or operator."""
 
     id: str
     kind: str
@@ -21,16 +22,16 @@ class Token:
     team_id: str
     name: str
     created_by: str
-    created_at: int
-    expires_at: int
+    created_at: datetime
+    expires_at: datetime
     agent_id: str | None = None
     scopes: list[str] = field(default_factory=list)
     ranges: list[str] = field(default_factory=list)
     tags: list[str] = field(default_factory=list)
     max_uses: int | None = None
     uses: int = 0
-    last_used_at: int | None = None
-    revoked_at: int | None = None
+    last_used_at: datetime | None = None
+    revoked_at: datetime | None = None
 
 
 @dataclass(frozen=True)
@@ -89,33 +90,33 @@ def change(tx: Tx, token_id: str, **values: Any) -> None:
     tx.connection.execute(update(tokens).where(tokens.c.id == token_id).values(**values))
 
 
-def revoke_owned(tx: Tx, user_id: str, now: int) -> None:
+def revoke_owned(tx: Tx, user_id: str, now: datetime) -> None:
     """Revoke the tokens of a person's automation; those of machines belong to their team and stay valid."""
     condition = (tokens.c.kind == "operator") & (tokens.c.created_by == user_id) & tokens.c.revoked_at.is_(None)
     tx.connection.execute(update(tokens).where(condition).values(revoked_at=now))
 
 
-def of_machines(tx: Tx, team_id: str, now: int) -> list[Token]:
+def of_machines(tx: Tx, team_id: str, now: datetime) -> list[Token]:
     """Return a team's agent and enrolment tokens that are neither revoked nor expired, by name."""
     live = tokens.c.revoked_at.is_(None) & (tokens.c.expires_at > now)
     query = select(tokens).where(live & (tokens.c.team_id == team_id) & (tokens.c.kind != "operator"))
     return [Token(**row._mapping) for row in tx.connection.execute(query.order_by(tokens.c.name, tokens.c.id))]
 
 
-def revoke_named(tx: Tx, team_id: str, name: str, now: int) -> None:
+def revoke_named(tx: Tx, team_id: str, name: str, now: datetime) -> None:
     """Revoke a team's tokens for automation with a name."""
     condition = (tokens.c.team_id == team_id) & (tokens.c.name == name) & (tokens.c.kind == "operator")
     tx.connection.execute(update(tokens).where(condition & tokens.c.revoked_at.is_(None)).values(revoked_at=now))
 
 
-def spend(tx: Tx, token_id: str, now: int) -> bool:
+def spend(tx: Tx, token_id: str, now: datetime) -> bool:
     """Count one use; return False if no use was left."""
     left = (tokens.c.id == token_id) & (tokens.c.uses < tokens.c.max_uses)
     used = update(tokens).where(left).values(uses=tokens.c.uses + 1, last_used_at=now)
     return tx.connection.execute(used).rowcount == 1
 
 
-def touch(tx: Tx, token_id: str, now: int, since: int) -> None:
+def touch(tx: Tx, token_id: str, now: datetime, since: datetime) -> None:
     """Record a use, unless one was recorded after ``since``."""
     old = or_(tokens.c.last_used_at.is_(None), tokens.c.last_used_at <= since)
     tx.connection.execute(update(tokens).where((tokens.c.id == token_id) & old).values(last_used_at=now))

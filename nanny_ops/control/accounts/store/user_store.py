@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, Row, and_, bindparam, delete, exists, func, insert, select, true, update
@@ -17,7 +18,7 @@ BY_USER_ID = select(users).where(users.c.id == bindparam("user"))
 
 @dataclass(frozen=True)
 class User:
-    """One person; instants in microseconds."""
+    """One person."""
 
     id: str
     email: str
@@ -25,10 +26,10 @@ class User:
     password_hash: str
     is_admin: bool
     disabled: bool
-    created_at: int
-    updated_at: int
+    created_at: datetime
+    updated_at: datetime
     #: Access tokens issued before this time are refused.
-    sessions_since: int | None = None
+    sessions_since: datetime | None = None
 
 
 def add(tx: Tx, user: User) -> None:
@@ -77,7 +78,7 @@ def remove(tx: Tx, user_id: str) -> None:
     tx.connection.execute(delete(users).where(users.c.id == user_id))
 
 
-def revoke_token(tx: Tx, jti: str, expires_at: int) -> bool:
+def revoke_token(tx: Tx, jti: str, expires_at: datetime) -> bool:
     """Store that an access token or a ticket is revoked; return False if it already was."""
     statement = upsert(revoked_tokens, tx.connection.dialect.name)
     added = statement.values(jti=jti, expires_at=expires_at).on_conflict_do_nothing().returning(revoked_tokens.c.jti)
@@ -94,7 +95,7 @@ def revoked_among(tx: Tx, ids: list[str]) -> set[str]:
     return set(tx.connection.execute(REVOKED, {"ids": ids}).scalars())
 
 
-def delete_expired_tokens(tx: Tx, now: int) -> int:
+def delete_expired_tokens(tx: Tx, now: datetime) -> int:
     """Delete revoked tokens that have expired; return their number."""
     return tx.connection.execute(delete(revoked_tokens).where(revoked_tokens.c.expires_at < now)).rowcount
 

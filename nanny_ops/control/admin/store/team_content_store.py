@@ -1,6 +1,7 @@
 """The content of a team: count it, move it to another team with an agent, delete it with the team."""
 
 from collections.abc import Collection
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, Table, delete, func, or_, select, true, union_all, update
@@ -26,6 +27,7 @@ from nanny_ops.control.db.tables.patch import order_events, package_exceptions
 from nanny_ops.control.db.tables.proxmox import clusters, guests, nodes, storages, tasks
 from nanny_ops.control.db.tables.schedule import schedules, windows
 from nanny_ops.control.playbooks.store.playbook_run_store import RUNS
+from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import OPEN
 
 #: Tables whose rows stay with the team when an agent moves, since they belong to the team itself.
@@ -57,10 +59,12 @@ UNMOVED_TABLES = frozenset(
 )
 
 
-def count(tx: Tx, team_id: str, now: int) -> dict[str, int]:
+def count(tx: Tx, team_id: str, now: datetime) -> dict[str, int]:
     """Return counts of everything active that users added to a team, without zeros."""
     live = tokens.c.revoked_at.is_(None) & (tokens.c.expires_at > now)
-    held = package_exceptions.c.removed_at.is_(None) & (func.coalesce(package_exceptions.c.expires_at, now + 1) > now)
+    held = package_exceptions.c.removed_at.is_(None) & (
+        package_exceptions.c.expires_at.is_(None) | (package_exceptions.c.expires_at > micros(now))
+    )
     uploaded = select(corpus_documents.c.corpus_id).filter_by(source="upload")
     counted: dict[str, tuple[Table, ColumnElement[bool]]] = {
         "agents": (agents, agents.c.status != "revoked"),

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import bindparam, delete, insert, select, update
 
@@ -24,8 +25,8 @@ class Duplicate:
 
     agent_id: str
     team_id: str
-    since: int
-    until: int | None
+    since: datetime
+    until: datetime | None
     reason: str
     #: The agent whose node it reports.
     holder_id: str | None = None
@@ -39,19 +40,19 @@ def put(tx: Tx, duplicate: Duplicate) -> None:
         tx.connection.execute(insert(duplicates).values(**values))
 
 
-def get_many(tx: Tx, agents: Collection[str], now: int) -> dict[str, Duplicate]:
+def get_many(tx: Tx, agents: Collection[str], now: datetime) -> dict[str, Duplicate]:
     """Return the current duplicates among these agents, by agent; only for agents that were found by team."""
     rows = tx.connection.execute(_CURRENT.where(duplicates.c.agent_id.in_(agents)), {"now": now})
     return {row.agent_id: Duplicate(**row._mapping) for row in rows}
 
 
-def of_team(tx: Tx, team_id: str, now: int) -> dict[str, Duplicate]:
+def of_team(tx: Tx, team_id: str, now: datetime) -> dict[str, Duplicate]:
     """Return the current duplicates of a team, by agent."""
     rows = tx.connection.execute(_OF_TEAM, {"team": team_id, "now": now})
     return {row.agent_id: Duplicate(**row._mapping) for row in rows}
 
 
-def count(tx: Tx, now: int) -> int:
+def count(tx: Tx, now: datetime) -> int:
     """Return the number of current duplicates in all teams."""
     return len(tx.connection.execute(_CURRENT, {"now": now}).all())
 

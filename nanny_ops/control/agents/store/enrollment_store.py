@@ -1,6 +1,7 @@
 """Device codes and families of refresh tokens. Codes are stored hashed."""
 
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import Row, delete, insert, select, update
@@ -19,11 +20,11 @@ class DeviceCode:
     claims: dict[str, Any]
     peer: str
     poll_interval: int
-    polled_at: int | None
-    created_at: int
-    expires_at: int
+    polled_at: datetime | None
+    created_at: datetime
+    expires_at: datetime
     decided_by: str | None = None
-    decided_at: int | None = None
+    decided_at: datetime | None = None
     team_id: str | None = None
     agent_id: str | None = None
 
@@ -37,9 +38,9 @@ class RefreshFamily:
     team_id: str
     generation: int
     salt: str
-    created_at: int
-    used_at: int | None = None
-    revoked_at: int | None = None
+    created_at: datetime
+    used_at: datetime | None = None
+    revoked_at: datetime | None = None
 
 
 def add_code(tx: Tx, code: DeviceCode) -> None:
@@ -64,7 +65,7 @@ def change_code(tx: Tx, device_hash: str, **values: Any) -> None:
     tx.connection.execute(update(device_codes).where(device_codes.c.device_hash == device_hash).values(**values))
 
 
-def delete_expired_codes(tx: Tx, before: int) -> int:
+def delete_expired_codes(tx: Tx, before: datetime) -> int:
     """Delete requests that expired before a time; return their number."""
     return tx.connection.execute(delete(device_codes).where(device_codes.c.expires_at < before)).rowcount
 
@@ -85,7 +86,7 @@ def change_family(tx: Tx, family_id: str, **values: Any) -> None:
     tx.connection.execute(update(refresh_families).where(refresh_families.c.id == family_id).values(**values))
 
 
-def revoke_families(tx: Tx, agent_id: str, now: int) -> None:
+def revoke_families(tx: Tx, agent_id: str, now: datetime) -> None:
     """Revoke all families of an agent."""
     is_active = (refresh_families.c.agent_id == agent_id) & refresh_families.c.revoked_at.is_(None)
     tx.connection.execute(update(refresh_families).where(is_active).values(revoked_at=now))

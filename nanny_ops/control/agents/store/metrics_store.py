@@ -3,6 +3,7 @@
 import zlib
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from functools import cache
 
 from sqlalchemy import ColumnElement, Executable, delete, func, select
@@ -51,7 +52,7 @@ def page(
     return [Reading(row.at, row.received_at, zlib.decompress(row.body)) for row in rows], total
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Delete readings received before a time, a bounded number at once; return their number."""
     return tx.connection.execute(delete(metrics).where(oldest(metrics.c.received_at, before))).rowcount
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from functools import cache
 from typing import Any
 
@@ -14,10 +15,10 @@ from nanny_ops.control.db.tables.core import agent_policies
 
 @dataclass(frozen=True)
 class ReportedPolicy:
-    """One policy and the time of its report, in microseconds."""
+    """One policy and the time of its report."""
 
     body: dict[str, Any]
-    at: int
+    at: datetime
 
 
 @cache
@@ -60,9 +61,9 @@ def warnings(tx: Tx, teams: Collection[str]) -> dict[str, str]:
     return {row[0]: row[1] for row in tx.connection.execute(query)}
 
 
-def get_last_time(tx: Tx, agent_id: str) -> int | None:
-    """Return the time of an agent's last policy in microseconds; None if it has reported none."""
-    found: int | None = tx.connection.execute(
+def get_last_time(tx: Tx, agent_id: str) -> datetime | None:
+    """Return the time of an agent's last policy; None if it has reported none."""
+    found: datetime | None = tx.connection.execute(
         select(agent_policies.c.at).where(agent_policies.c.agent_id == agent_id)
     ).scalar()
     return found

@@ -75,7 +75,7 @@ class PolicyScope(Filter):
 def fleet_health(view: FleetView, args: Filter) -> ToolResult:
     """Report what needs attention: halted work, nodes, quorum, load, storage, disks, tasks, updates and backups."""
     targets = args.machines(view)
-    duplicates = duplicate_store.get_many(view.tx, {item.agent.id for item in targets if item.agent}, micros(view.now))
+    duplicates = duplicate_store.get_many(view.tx, {item.agent.id for item in targets if item.agent}, view.now)
     states = {
         "no orders, since the agent is a duplicate": [
             item for item in targets if item.agent and item.agent.id in duplicates

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import bindparam, delete, func, insert, select, update
@@ -40,9 +41,9 @@ class Thread:
     #: What the assistant remembers of the last answer.
     memory: dict[str, Any] = field(default_factory=dict)
     message_count: int = 0
-    created_at: int
-    updated_at: int
-    archived_at: int | None = None
+    created_at: datetime
+    updated_at: datetime
+    archived_at: datetime | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,7 +58,7 @@ class Message:
     role: MessageRole
     content: str
     metadata: dict[str, Any]
-    created_at: int
+    created_at: datetime
 
 
 def lock(tx: Tx) -> None:
@@ -121,7 +122,7 @@ def list_messages(tx: Tx, thread_id: str, limit: int, offset: int) -> list[Messa
     return [Message(**row._mapping) for row in tx.connection.execute(query.limit(limit).offset(offset))]
 
 
-def delete_old(tx: Tx, before: int) -> None:
+def delete_old(tx: Tx, before: datetime) -> None:
     """Delete some threads that are unused since an instant or whose owner was removed, with their runs."""
     due = (threads.c.updated_at < before) | threads.c.owner_id.not_in(select(users.c.id))
     oldest = select(threads.c.id).where(due).limit(DELETE_BATCH)

@@ -2,7 +2,7 @@
 
 from sqlalchemy import JSON, Boolean, Column, ForeignKey, Index, Integer, String, Table, Text, UniqueConstraint
 
-from nanny_ops.control.db.columns import Id, Instant, instants, metadata, team
+from nanny_ops.control.db.columns import Id, Instant, Micros, metadata, micro_columns, team
 
 #: ``revision`` is a random number that changes with ``request``.
 windows = Table(
@@ -48,12 +48,12 @@ schedules = Table(
     Column("revision", Integer, nullable=False),
     Column("offline", Boolean, nullable=False),
     Column("created_by", Id, nullable=False),
-    Column("created_at", Instant, nullable=False),
+    Column("created_at", Micros, nullable=False),
     Column("updated_by", Id, nullable=False),
-    Column("updated_at", Instant, nullable=False),
-    Column("checked_at", Instant, nullable=False, index=True),
-    Column("due_at", Instant, index=True),
-    *instants("start_at", "next_at", "last_at", "skip_at", "prepared_for", "paused_until"),
+    Column("updated_at", Micros, nullable=False),
+    Column("checked_at", Micros, nullable=False, index=True),
+    Column("due_at", Micros, index=True),
+    *micro_columns("start_at", "next_at", "last_at", "skip_at", "prepared_for", "paused_until"),
     Column("missed", Integer, nullable=False),
     UniqueConstraint("team_id", "name"),
     Index("ix_schedules_team_id_offline", "team_id", "offline"),
@@ -65,9 +65,9 @@ schedule_runs = Table(
     metadata,
     Column("id", Id, primary_key=True),
     Column("schedule_id", Id, ForeignKey("schedules.id"), nullable=False),
-    Column("occurrence", Instant),
-    Column("start_at", Instant, nullable=False),
-    Column("end_at", Instant, nullable=False, index=True),
+    Column("occurrence", Micros),
+    Column("start_at", Micros, nullable=False),
+    Column("end_at", Micros, nullable=False, index=True),
     Column("is_open", Boolean, nullable=False),
     Column("state", String(16), nullable=False),
     Column("reason", Text, nullable=False),
@@ -85,7 +85,7 @@ offline_orders = Table(
     team(),
     Column("agent_id", Id, nullable=False, index=True),
     Column("schedule_id", Id, nullable=False),
-    Column("occurrence", Instant, nullable=False, index=True),
+    Column("occurrence", Micros, nullable=False, index=True),
     Column("place", String(255), nullable=False),
     Column("draft", JSON, nullable=False),
 )

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, bindparam, delete, exists, func, insert, select, text, update
@@ -46,7 +47,7 @@ class CorpusRow:
     slug: str
     description: str
     details: dict[str, Any]
-    created_at: int
+    created_at: datetime
     version: int = 1
     digest: str = ""
 
@@ -61,7 +62,7 @@ class DocumentRow:
     source: str
     sha256: str
     chunks: int
-    created_at: int
+    created_at: datetime
     operation_id: str | None = None
     content: str = ""
 

@@ -6,6 +6,7 @@ an order, and is deleted with the order.
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Protocol
 
 from sqlalchemy import ColumnElement, bindparam, case, delete, func, insert, select, text, update
@@ -235,7 +236,7 @@ def bounds(tx: Tx) -> tuple[int, int]:
     return first or 0, last or 0
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Drop events older than an instant, a bounded number at once; return how many."""
     return tx.connection.execute(delete(events).where(oldest(events.c.at, before))).rowcount
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import ColumnElement, delete, func, insert, select, update
 
@@ -84,6 +85,6 @@ def rescope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
     tx.connection.execute(update(tasks).where(tasks.c.scope == old).values(scope=new, cluster_pk=cluster_pk))
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Delete tasks reported before a time, a bounded number at once; return their number."""
     return tx.connection.execute(delete(tasks).where(oldest(tasks.c.created_at, before))).rowcount

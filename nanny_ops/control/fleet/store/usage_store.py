@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from typing import Any
 
@@ -125,7 +126,7 @@ def move(tx: Tx, old: str, new: str) -> None:
     tx.connection.execute(delete(usage_progress).where(usage_progress.c.scope.in_([old, new])))
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Delete raw readings from before a time, a bounded number at once; return their number."""
     return tx.connection.execute(delete(usage).where(oldest(usage.c.at, before))).rowcount
 

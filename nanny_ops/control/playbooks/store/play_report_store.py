@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, Row, delete, func, insert, select, text
@@ -30,9 +31,9 @@ class Report:
     left_out: int
     ansible_version: str
     created_by: str
-    created_at: int
-    started_at: int
-    ended_at: int
+    created_at: datetime
+    started_at: datetime
+    ended_at: datetime
     request_digest: str
     request_key: str | None = None
     body: dict[str, Any] = field(default_factory=dict)
@@ -43,7 +44,7 @@ def add(tx: Tx, report: Report) -> None:
     tx.connection.execute(insert(rows).values(**vars(report)))
 
 
-def by_request_key(tx: Tx, key: str, since: int) -> Report | None:
+def by_request_key(tx: Tx, key: str, since: datetime) -> Report | None:
     """Find a report with this key since a time, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 1))"), {"key": key})
@@ -74,7 +75,7 @@ def page(
     return found, tx.connection.execute(select(func.count()).select_from(rows).where(chosen)).scalar_one()
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Delete reports received before a time, a bounded number at once; return their number."""
     old = select(rows.c.id).where(rows.c.created_at < before).order_by(rows.c.created_at).limit(DELETE_BATCH)
     return tx.connection.execute(delete(rows).where(rows.c.id.in_(old))).rowcount

@@ -1,6 +1,7 @@
 """Runs of schedules: the result of each occurrence."""
 
 from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, bindparam, delete, insert, select, update
@@ -9,6 +10,7 @@ from nanny_ops.control.db.database import DELETE_BATCH, Tx, oldest
 from nanny_ops.control.db.tables.schedule import offline_orders
 from nanny_ops.control.db.tables.schedule import schedule_runs as rows
 from nanny_ops.control.db.transaction import total_of
+from nanny_ops.protocol.clock import micros
 
 _OF_SCHEDULE = select(rows).where(rows.c.schedule_id == bindparam("key"))
 _OPEN = _OF_SCHEDULE.where(rows.c.is_open)
@@ -85,9 +87,9 @@ def remove_future(tx: Tx, schedule_id: str, now: int) -> None:
     tx.connection.execute(delete(rows).where((rows.c.schedule_id == schedule_id) & unopened))
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Delete some old runs and offline orders; return how many."""
-    old = select(rows.c.id).where((rows.c.end_at < before) & ~rows.c.is_open).limit(DELETE_BATCH)
+    old = select(rows.c.id).where((rows.c.end_at < micros(before)) & ~rows.c.is_open).limit(DELETE_BATCH)
     runs = tx.connection.execute(delete(rows).where(rows.c.id.in_(old)))
     orders = tx.connection.execute(delete(offline_orders).where(oldest(offline_orders.c.occurrence, before)))
     return runs.rowcount + orders.rowcount

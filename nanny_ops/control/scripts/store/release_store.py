@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import func, insert, or_, select
 
@@ -23,7 +24,7 @@ class Release:
     sha256: str
     size: int
     created_by: str
-    created_at: int
+    created_at: datetime
 
 
 def add(tx: Tx, release: Release, pieces: Iterable[bytes]) -> None:
@@ -70,7 +71,7 @@ def piece(tx: Tx, release_id: str, position: int, teams: Collection[str]) -> byt
     return found or b""
 
 
-def sign(tx: Tx, release_id: str, key_pk: str, signature: str, now: int, added_by: str | None = None) -> bool:
+def sign(tx: Tx, release_id: str, key_pk: str, signature: str, now: datetime, added_by: str | None = None) -> bool:
     """Store a key's signature of a release; return False if it exists."""
     table = release_signatures
     known = select(table.c.release_id).where((table.c.release_id == release_id) & (table.c.key_pk == key_pk))

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import BindParameter, ColumnElement, Row, bindparam, func, insert, or_, select
@@ -31,7 +32,7 @@ class Script:
     sha256: str
     shipped: bool
     families: list[str]
-    created_at: int
+    created_at: datetime
     created_by: str | None = None
 
 

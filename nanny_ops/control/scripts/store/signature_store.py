@@ -3,6 +3,7 @@
 import hashlib
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import ColumnElement, func, insert, or_, select, update
 
@@ -20,9 +21,9 @@ class Key:
     public_key: str
     name: str
     is_control_plane: bool
-    added_at: int
+    added_at: datetime
     added_by: str | None = None
-    retired_at: int | None = None
+    retired_at: datetime | None = None
 
 
 @dataclass(frozen=True)
@@ -70,12 +71,12 @@ def count_keys(tx: Tx, team_id: str) -> int:
     return tx.connection.execute(of_team).scalar_one()
 
 
-def retire_key(tx: Tx, key_pk: str, now: int) -> None:
+def retire_key(tx: Tx, key_pk: str, now: datetime) -> None:
     """Mark a key as retired."""
     tx.connection.execute(update(signing_keys).where(signing_keys.c.id == key_pk).values(retired_at=now))
 
 
-def add_endorsement(tx: Tx, key: Key, by: Key, signature: str, now: int) -> None:
+def add_endorsement(tx: Tx, key: Key, by: Key, signature: str, now: datetime) -> None:
     """Store a key's endorsement of another, unless it exists."""
     table = signing_key_endorsements
     known = select(table).where((table.c.key_pk == key.id) & (table.c.by_pk == by.id))
@@ -95,7 +96,7 @@ def endorsements(tx: Tx, teams: Collection[str]) -> dict[str, list[tuple[str, st
     return found
 
 
-def add(tx: Tx, script_id: str, key_pk: str, signature: str, now: int, added_by: str | None = None) -> bool:
+def add(tx: Tx, script_id: str, key_pk: str, signature: str, now: datetime, added_by: str | None = None) -> bool:
     """Store a key's signature of a script; return False if it exists."""
     table = script_signatures
     known = select(table.c.script_id).where((table.c.script_id == script_id) & (table.c.key_pk == key_pk))

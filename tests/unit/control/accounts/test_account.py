@@ -13,6 +13,7 @@ from nanny_ops.control.accounts.store.user_store import User
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.token import TokenRequest
 from nanny_ops.protocol.user import UserChange, UserRequest
 
@@ -24,7 +25,7 @@ class Site:
 
     def __init__(self, database: Database, now: datetime) -> None:
         self.database, self.now = database, now
-        other = team_table.insert().values(id=OTHER, name="o", created_at=0)
+        other = team_table.insert().values(id=OTHER, name="o", created_at=EPOCH)
         database.write_now(lambda tx: tx.connection.execute(other))
         self.admin = self.person(self.make("admin@example.com", "admin"))
 

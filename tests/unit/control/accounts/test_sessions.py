@@ -15,7 +15,7 @@ from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import AgentRevoked, Forbidden, TokenExpired, TokenInvalid
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import TICK, micros, now
 
 RING = Keyring(b"k" * 32)
 
@@ -94,9 +94,9 @@ async def test_a_new_password_ends_what_was_issued_before_it(database: Database)
     user = await database.write(lambda tx: users.add(tx, "a@example.com", "viewer", "x", now()))
     issued = now()
     token, sessions = RING.access_token(user.id, "user", issued), Sessions(RING, database)
-    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=micros(issued)))
+    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=issued))
     assert (await sessions.resolve(token, now()))[0].id == user.id
-    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=micros(issued) + 1))
+    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=issued + TICK))
     sessions.forget(user.id)
     with pytest.raises(TokenInvalid, match="password"):
         await sessions.resolve(token, now())
@@ -125,9 +125,9 @@ async def test_a_session_ends_with_the_password_and_with_signing_out(database: D
     with pytest.raises(TokenInvalid, match="signing out"):
         await database.read(lambda tx: renew(tx, RING, told["refresh_token"], now()))
     assert (await database.read(lambda tx: renew(tx, RING, other["refresh_token"], now())))["access_token"]
-    await database.write(lambda tx: user_store.delete_expired_tokens(tx, micros(now() + SESSION_LIFE)))
+    await database.write(lambda tx: user_store.delete_expired_tokens(tx, now() + SESSION_LIFE))
     with pytest.raises(TokenInvalid):
         await database.read(lambda tx: renew(tx, RING, told["refresh_token"], now()))
-    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=micros(now())))
+    await database.write(lambda tx: user_store.change(tx, user.id, sessions_since=now()))
     with pytest.raises(TokenInvalid, match="password"):
         await database.read(lambda tx: renew(tx, RING, other["refresh_token"], now()))

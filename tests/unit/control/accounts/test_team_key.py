@@ -11,6 +11,7 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NotConfigured
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.team import TeamKey
 from tests.support.processes import TIME_LIMIT
 
@@ -22,8 +23,8 @@ def site(database: Database) -> Database:
     """Return a store with two teams."""
 
     def step(tx: Tx) -> None:
-        team_store.ensure_default(tx, 0)
-        team_store.add(tx, "team-lab", "lab", 0)
+        team_store.ensure_default(tx, EPOCH)
+        team_store.add(tx, "team-lab", "lab", EPOCH)
 
     database.write_now(step)
     return database

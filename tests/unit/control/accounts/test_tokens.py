@@ -24,7 +24,7 @@ from nanny_ops.errors import (
     TokenInvalid,
     ValidationFailed,
 )
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.enrollment import RegisterWithToken, TokenAnswer
 from nanny_ops.protocol.token import EnrollmentTokenRequest, TokenIssued, TokenRequest
 
@@ -66,7 +66,7 @@ def test_tokens_are_asked_for_by_their_name(database: Database, now: datetime) -
 
 
 def other_team(tx: Tx) -> None:
-    tx.connection.execute(team_table.insert().values(id="team-2", name="two", created_at=0))
+    tx.connection.execute(team_table.insert().values(id="team-2", name="two", created_at=EPOCH))
 
 
 def test_a_machine_enrols_without_a_person_and_gets_team_and_tags(database: Database, now: datetime) -> None:
@@ -132,7 +132,7 @@ def test_expired_revoked_and_unknown_tokens_are_told_apart(database: Database, n
         enrol(database, made.token, now + timedelta(seconds=60))
     ended = database.write_now(lambda tx: tokens.revoke(tx, who, made.id, FLEET, now))
     again = database.write_now(lambda tx: tokens.revoke(tx, who, made.id, FLEET, now + timedelta(hours=1)))
-    assert ended.revoked_at == again.revoked_at == micros(now)
+    assert ended.revoked_at == again.revoked_at == now
     with pytest.raises(TokenInvalid, match="revoked"):
         enrol(database, made.token, now)
     with pytest.raises(TokenInvalid):
@@ -173,15 +173,15 @@ async def test_its_last_use_is_noted_once_a_minute(database: Database, now: date
     made = own(database, person(database, now), now, scopes=["read"])
     sessions = Sessions(RING, database)
 
-    async def noted(seconds: int) -> int | None:
+    async def noted(seconds: int) -> datetime | None:
         await sessions.resolve(made.token, now + timedelta(seconds=seconds))
         kept = await database.read(lambda tx: token_store.by_hash(tx, digest(made.token)))
         return None if kept is None else kept.last_used_at
 
     first = await noted(0)
-    assert first == micros(now)
+    assert first == now
     assert await noted(59) == first
-    assert await noted(65) == first + 65_000_000
+    assert await noted(65) == first + timedelta(seconds=65)
 
 
 async def test_a_revoked_token_is_refused_at_once_where_it_was_remembered(database: Database, now: datetime) -> None:
@@ -229,7 +229,7 @@ def test_who_sees_and_ends_which(database: Database, now: datetime) -> None:
         database.write_now(lambda tx: tokens.revoke(tx, bob, mine.id, OWN, now))
     with pytest.raises(NotFound):  # not by the other address either
         database.write_now(lambda tx: tokens.revoke(tx, ann, rack.id, OWN, now))
-    assert database.write_now(lambda tx: tokens.revoke(tx, admin, mine.id, OWN, now)).revoked_at == micros(now)
+    assert database.write_now(lambda tx: tokens.revoke(tx, admin, mine.id, OWN, now)).revoked_at == now
 
 
 def test_another_teams_tokens_do_not_exist(database: Database, now: datetime) -> None:

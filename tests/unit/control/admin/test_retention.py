@@ -24,7 +24,7 @@ from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store import batch_store, patch_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import from_micros, micros, stamp
 from nanny_ops.protocol.enrollment import DeviceAuthStart
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.patch import PackageChange
@@ -39,7 +39,7 @@ def test_old_events_codes_and_tokens_are_dropped(database: Database, now: dateti
             event_store.log(
                 tx, team_id=team_store.DEFAULT, topic="t", subject="s", kind="create", payload={"age": age}, at=at
             )
-            user_store.revoke_token(tx, f"jti-{age}", at + 1)
+            user_store.revoke_token(tx, f"jti-{age}", from_micros(at + 1))
         return enrollment.start(tx, DeviceAuthStart(), "192.0.2.1", "", now - timedelta(days=2)).user_code
 
     old_code = database.write_now(fill)

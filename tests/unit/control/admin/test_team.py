@@ -19,7 +19,7 @@ from nanny_ops.control.fleet import proxmox
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.errors import Conflict, Forbidden, NotFound
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, micros
 from nanny_ops.protocol.proxmox import ClusterReport, NodeReport
 from nanny_ops.protocol.team import AgentMove, TeamRequest
 
@@ -36,7 +36,7 @@ def agent(key: str, team_id: str = team_store.DEFAULT) -> Agent:
 
 def test_what_was_told_of_an_agents_machine_goes_with_it(database: Database, now: datetime) -> None:
     def step(tx: Any) -> tuple[str, list[str]]:
-        team_store.ensure_default(tx, 0)
+        team_store.ensure_default(tx, EPOCH)
         lab = admin_team.add(tx, account.local(tx), LAB, now).id
         for key in ("a", "b"):
             agent_store.add(tx, agent(key))
@@ -56,7 +56,7 @@ def test_a_cluster_that_both_teams_know_becomes_one(database: Database, now: dat
     report = ClusterReport(cluster_id="c", cluster_name="both", nodes=2, quorate=1, version=1)
 
     def step(tx: Any) -> tuple[list[str], list[proxmox_store.Cluster], list[str]]:
-        team_store.ensure_default(tx, 0)
+        team_store.ensure_default(tx, EPOCH)
         lab = admin_team.add(tx, account.local(tx), LAB, now).id
         for key, team_id in (("a", team_store.DEFAULT), ("b", lab)):
             agent_store.add(tx, agent(key, team_id))
@@ -77,7 +77,7 @@ def test_a_cluster_that_both_teams_know_becomes_one(database: Database, now: dat
 def test_only_who_answers_for_the_installation_makes_and_removes(
     database: Database, now: datetime, tmp_path: Path
 ) -> None:
-    database.write_now(lambda tx: team_store.ensure_default(tx, 0))
+    database.write_now(lambda tx: team_store.ensure_default(tx, EPOCH))
     program = Person("", "", "", False, {team_store.DEFAULT: "admin"}, scopes=["admin"])
     with pytest.raises(Forbidden, match="one team"):
         database.write_now(lambda tx: admin_team.add(tx, program, LAB, now))

@@ -26,7 +26,7 @@ def enrolled(database: Database, now: datetime) -> Database:
     row = Agent(
         "agent-1", team_store.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
     )
-    family = enrollment_store.RefreshFamily("family-1", "agent-1", team_store.DEFAULT, 1, "salt", micros(now))
+    family = enrollment_store.RefreshFamily("family-1", "agent-1", team_store.DEFAULT, 1, "salt", now)
     database.write_now(lambda tx: (agent_store.add(tx, row), enrollment_store.add_family(tx, family)))
     return database
 
@@ -57,7 +57,7 @@ def test_revoking_ends_the_tokens_and_is_done_once(enrolled: Database, now: date
     assert first.revoked_at == again.revoked_at == micros(now)
     family = enrolled.read_now(lambda tx: enrollment_store.family(tx, "family-1"))
     assert family is not None
-    assert family.revoked_at == micros(now)
+    assert family.revoked_at == now
 
 
 @pytest.mark.parametrize(

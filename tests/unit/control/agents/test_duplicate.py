@@ -32,7 +32,7 @@ def enrolled(database: Database, now: datetime) -> Database:
     row = agent_store.Agent(
         AGENT, team_store.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
     )
-    family = enrollment_store.RefreshFamily("family-1", AGENT, team_store.DEFAULT, 1, "salt", micros(now))
+    family = enrollment_store.RefreshFamily("family-1", AGENT, team_store.DEFAULT, 1, "salt", now)
     database.write_now(lambda tx: (agent_store.add(tx, row), enrollment_store.add_family(tx, family)))
     return database
 

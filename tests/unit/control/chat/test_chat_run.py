@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams
 from nanny_ops.control.orders import jobs
 from nanny_ops.errors import Forbidden, RunFailed
+from nanny_ops.protocol.clock import EPOCH
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.chat.site import add_person, claim, place
 from tests.unit.control.conftest import NOW
@@ -19,7 +20,7 @@ def test_a_run_has_no_more_rights_than_its_request_and_its_owner(database: Datab
     person = add_person(database)
     run = place(database, replace(person, scopes={"read"}))
     order = database.write_now(lambda tx: claim(tx, run))
-    database.write_now(lambda tx: tx.connection.execute(teams.insert().values(id="team-b", name="b", created_at=0)))
+    database.write_now(lambda tx: tx.connection.execute(teams.insert().values(id="team-b", name="b", created_at=EPOCH)))
     database.write_now(lambda tx: user_store.change(tx, person.id, is_admin=True))
     asker = database.read_now(lambda tx: chat_run.get_owner(tx, order))
     assert (list(asker.teams), asker.scopes, asker.is_admin) == ([TEAM], {"read"}, False)

@@ -12,6 +12,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Forbidden
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.thread import ThreadRequest
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.chat.site import SETTINGS, add_person, answer, place
@@ -19,7 +20,7 @@ from tests.unit.control.conftest import NOW
 
 
 def test_a_reader_needs_every_team_of_a_thread_that_still_exists(database: Database) -> None:
-    database.write_now(lambda tx: tx.connection.execute(teams.insert().values(id="team-b", name="b", created_at=0)))
+    database.write_now(lambda tx: tx.connection.execute(teams.insert().values(id="team-b", name="b", created_at=EPOCH)))
     run = place(database, chat_id="c")
     place(database, replace(PERSON, roles={TEAM: "operator", "team-b": "viewer"}), chat_id="c")
     with pytest.raises(Forbidden, match="no access"):

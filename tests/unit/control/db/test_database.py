@@ -12,6 +12,7 @@ from sqlalchemy.exc import IntegrityError
 from nanny_ops.control.db.database import CHANNEL, Database, Tx, _Work, sqlite_url
 from nanny_ops.control.db.tables.core import events, revoked_tokens
 from nanny_ops.errors import BadRequest, Conflict, Unavailable
+from nanny_ops.protocol.clock import EPOCH
 
 ADD = insert(revoked_tokens)
 
@@ -21,7 +22,7 @@ def jtis(tx: Tx) -> set[str]:
 
 
 def adding(jti: str) -> Any:
-    return lambda tx: tx.connection.execute(ADD.values(jti=jti, expires_at=1))
+    return lambda tx: tx.connection.execute(ADD.values(jti=jti, expires_at=EPOCH))
 
 
 async def test_a_write_is_seen_by_the_next_read(database: Database) -> None:
@@ -31,7 +32,7 @@ async def test_a_write_is_seen_by_the_next_read(database: Database) -> None:
 
 async def test_many_writes_at_once_all_arrive(database: Database) -> None:
     await asyncio.gather(*(database.write(adding(f"w{i}")) for i in range(50)))
-    await asyncio.gather(*(database.append(ADD, {"jti": f"a{i}", "expires_at": 1}) for i in range(50)))
+    await asyncio.gather(*(database.append(ADD, {"jti": f"a{i}", "expires_at": EPOCH}) for i in range(50)))
     assert len(await database.read(jtis)) == 100
 
 
@@ -55,8 +56,8 @@ async def test_a_broken_constraint_fails_only_its_caller(database: Database) -> 
     results = await asyncio.gather(
         *(database.write(adding(f"fine{i}")) for i in range(5)),
         database.write(adding("same")),
-        database.append(ADD, {"jti": "same", "expires_at": 1}),
-        database.append(ADD, {"jti": "appended", "expires_at": 1}),
+        database.append(ADD, {"jti": "same", "expires_at": EPOCH}),
+        database.append(ADD, {"jti": "appended", "expires_at": EPOCH}),
         return_exceptions=True,
     )
     assert [isinstance(result, IntegrityError) for result in results] == [False] * 5 + [True, True, False]
@@ -168,7 +169,7 @@ async def test_a_refusal_that_another_ones_undone_work_had_caused_is_not_kept(da
 
     works = [_Work(None, *early_but_broken()) for _ in range(3)]
     works[0].run = adding("early")
-    works[0].rows = ((ADD, {"jti": "early", "expires_at": 1}),)
+    works[0].rows = ((ADD, {"jti": "early", "expires_at": EPOCH}),)
     works[1].run = refusing
     works[2].run = breaking
     await asyncio.to_thread(database._commit, works)

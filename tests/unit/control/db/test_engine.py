@@ -6,6 +6,7 @@ from sqlalchemy.exc import StatementError
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import revoked_tokens
+from nanny_ops.protocol.clock import EPOCH
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 ADD = insert(revoked_tokens)
@@ -17,11 +18,11 @@ async def test_orders_survive_a_power_cut_and_readings_may_not(database: Databas
     await database.write(lambda tx: tx.connection.connection.driver_connection.set_trace_callback(sent.append))
     sent.clear()
     for number in range(2):
-        await database.append(ADD, {"jti": f"reading-{number}", "expires_at": 1})
-    await database.write(lambda tx: tx.execute(ADD, {"jti": "order", "expires_at": 1}))
-    await database.write(lambda tx: tx.execute(ADD, {"jti": "progress", "expires_at": 1}), durable=False)
+        await database.append(ADD, {"jti": f"reading-{number}", "expires_at": EPOCH})
+    await database.write(lambda tx: tx.execute(ADD, {"jti": "order", "expires_at": EPOCH}))
+    await database.write(lambda tx: tx.execute(ADD, {"jti": "progress", "expires_at": EPOCH}), durable=False)
     for number in range(2):
-        database.write_now(lambda tx, number=number: tx.execute(ADD, {"jti": f"command-{number}", "expires_at": 1}))
+        database.write_now(lambda tx, number=number: tx.execute(ADD, {"jti": f"command-{number}", "expires_at": EPOCH}))
     steps = [line.partition("=")[2] or line for line in sent if line.startswith(("PRAGMA", "COMMIT"))]
     assert " ".join(steps) == "NORMAL COMMIT COMMIT FULL COMMIT NORMAL COMMIT FULL COMMIT COMMIT"
 

@@ -8,6 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.documents import corpus
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.corpus import CorpusRequest
 from tests.unit.control.batch_site import TEAM
 
@@ -57,6 +58,6 @@ def test_deleted_documents_leave_the_index(database: Database, now: datetime) ->
 
 
 def test_corpora_are_counted_and_deleted_with_their_team(database: Database) -> None:
-    assert database.read_now(lambda tx: team_content_store.count(tx, TEAM, 0)) == {"corpora": 1}
+    assert database.read_now(lambda tx: team_content_store.count(tx, TEAM, EPOCH)) == {"corpora": 1}
     database.write_now(lambda tx: team_content_store.drop(tx, TEAM))
     assert titles(database, "pool") == []

@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.documents import corpus, corpus_builtin
 from nanny_ops.control.orders import jobs
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.protocol.clock import EPOCH
 from tests.unit.control.batch_site import TEAM
 
 #: Model-labelled: a question, and the title of the runbook that answers it.
@@ -57,7 +58,7 @@ async def test_an_incident_follows_its_investigation(database: Database, now: da
         order = replace(order, status="completed", result={"diagnosis": diagnosis})
         await database.write(partial(order_store.add, operation=order))
     assert await found(database, now, "incidents", "spool") == ["Asked by user-1"]
-    await database.write(lambda tx: team_store.add(tx, "team-b", "b", 0))
+    await database.write(lambda tx: team_store.add(tx, "team-b", "b", EPOCH))
     await database.write(lambda tx: order_store.change(tx, order.id, team_id="team-b"))
     assert await found(database, now, "incidents", "spool", "team-b") == ["Asked by user-1"]
     assert await found(database, now, "incidents", "spool") == []

@@ -12,7 +12,7 @@ from nanny_ops.control.fleet import history, rollup, series, usage
 from nanny_ops.control.fleet.history import HistoryQuery, Resolution
 from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.control.fleet.store.usage_store import HOUR
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import from_micros, micros
 
 SECOND = 1_000_000
 KEY = "lxc/101"
@@ -121,7 +121,7 @@ def test_readings_move_with_their_scope(past: Past, now: datetime) -> None:
 def test_what_is_old_goes_in_steps(past: Past, now: datetime) -> None:
     fill(past)
     past.roll(now + timedelta(hours=3))
-    assert past.database.write_now(lambda tx: usage_store.delete_old(tx, past.start + HOUR)) == 30
+    assert past.database.write_now(lambda tx: usage_store.delete_old(tx, from_micros(past.start + HOUR))) == 30
     day = past.start // rollup.DAY
     dropped = [past.database.write_now(lambda tx, d=d: usage_store.delete_days(tx, d)) for d in (day, day + 1, day + 1)]
     assert dropped == [0, 1, 0]

@@ -6,6 +6,7 @@ from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import task
 from nanny_ops.control.fleet.store import task_store
 from nanny_ops.control.fleet.store.task_store import TaskFilter
+from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.inventory import TaskReport
 
 PLACE = Place(team_store.DEFAULT, "agent-1", None, "")
@@ -48,5 +49,5 @@ def test_an_impossible_instant_can_still_be_shown(database: Database) -> None:
 
 def test_old_ones_go(database: Database) -> None:
     take(database, told("U1", 2000))
-    assert database.write_now(lambda tx: task_store.delete_old(tx, 5000 * SECOND)) == 0
-    assert database.write_now(lambda tx: task_store.delete_old(tx, 5001 * SECOND)) == 1
+    assert database.write_now(lambda tx: task_store.delete_old(tx, from_micros(5000 * SECOND))) == 0
+    assert database.write_now(lambda tx: task_store.delete_old(tx, from_micros(5001 * SECOND))) == 1

@@ -49,7 +49,7 @@ def operation(now: datetime, **asked: Any) -> StoredOrder:
 
 
 def script(script_id: str, now: datetime) -> script_store.Script:
-    return script_store.Script(script_id, None, "apt", "", b"#!/bin/sh\n", "0" * 64, True, [], micros(now))
+    return script_store.Script(script_id, None, "apt", "", b"#!/bin/sh\n", "0" * 64, True, [], now)
 
 
 @pytest.fixture

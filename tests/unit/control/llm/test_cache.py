@@ -15,6 +15,7 @@ from nanny_ops.control.llm.chain import ModelChain
 from nanny_ops.control.llm.openai import OpenAiProvider
 from nanny_ops.control.llm.provider import Completion, Prompt
 from nanny_ops.errors import ModelFailed
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.investigation import ChatMessage
 from tests.fakes.model import ModelServer, serve_model
 from tests.unit.control.documents.test_corpus import ADMIN, TEAM
@@ -51,7 +52,7 @@ async def test_equal_requests_on_two_control_planes_ask_once(cache: ModelCache, 
 
 
 async def test_prompt_team_model_and_age_separate_answers(cache: ModelCache, now: datetime) -> None:
-    await cache.database.write(lambda tx: team_store.add(tx, "team-b", "b", 0))
+    await cache.database.write(lambda tx: team_store.add(tx, "team-b", "b", EPOCH))
     assert [(await ask(cache)).cached for _ in range(2)] == [False, True]
     assert not (await ask(cache, "How?")).cached
     assert not (await ask(cache, team_id="team-b")).cached

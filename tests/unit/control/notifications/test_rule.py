@@ -5,6 +5,7 @@ import pytest
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.events.fleet_events import KINDS
 from nanny_ops.control.notifications import rule
+from nanny_ops.protocol.clock import EPOCH
 from tests.unit.control.notifications.conftest import Site
 
 OUTCOMES = ["ok", "unhealthy", "cancelled", "timed_out", "nothing_to_do", "ok"]
@@ -30,7 +31,7 @@ def test_a_dry_run_or_another_guest_is_no_recovery(site: Site) -> None:
 
 
 def test_earlier_foreign_and_filtered_events_are_left_out(site: Site) -> None:
-    site.database.write_now(lambda tx: team_store.add(tx, "team-b", "b", 0))
+    site.database.write_now(lambda tx: team_store.add(tx, "team-b", "b", EPOCH))
     site.emit("node.offline", "node/earlier")
     site.add(events=["node"])
     site.emit("node.offline", "node/foreign", "team-b")

@@ -14,7 +14,6 @@ from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune
 from nanny_ops.errors import Conflict, Forbidden, NotFound
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.policy import PolicyReport
 from nanny_ops.protocol.prune import PruneRequest, PruneResult, Pruning, Removal
@@ -91,7 +90,7 @@ def test_each_reason_to_spare_is_told(site: Site) -> None:
     site.wait(days=40)
     site.lists(100, "nanny-1", "nanny-2", "nanny-strange")  # a person has removed one
     told = PolicyReport(file="/etc/nanny-ops/policy.toml", operations=["patch"])
-    row = {"agent_id": "a1", "team_id": TEAM, "body": vars(told), "at": micros(site.now)}
+    row = {"agent_id": "a1", "team_id": TEAM, "body": vars(told), "at": site.now}
     answer = order(site, guest_id="guest-100")
     assert {one.name: one.why for one in answer.spared} == {"nanny-strange": "foreign"}
     assert going(answer) == {"lxc:100": ["nanny-1", "nanny-2"]}

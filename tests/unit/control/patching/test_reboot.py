@@ -81,7 +81,7 @@ class Plane:
 @pytest.fixture
 def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
     database = Database(sqlite_url(with_store(tmp_path)))
-    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now)))
+    database.write_now(lambda tx: team_store.ensure_default(tx, now))
     for who in (AGENT, NEW):
         row = agent_store.Agent(
             who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", 0

@@ -27,6 +27,7 @@ from nanny_ops.control.playbooks.kind import KIND
 from nanny_ops.control.playbooks.process_tree import MARK
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import MachineError
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.playbook_run import PlaybookRun, PlaybookRunRequest, RunOutcome
 
 ADMIN = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "admin"})
@@ -117,7 +118,7 @@ async def test_a_run_is_begun_followed_and_ended_one_after_another(site: Site) -
 
 
 async def test_runs_of_a_team_that_change_something_wait_for_each_other(site: Site) -> None:
-    other = {"id": "team-b", "name": "b", "created_at": 0}
+    other = {"id": "team-b", "name": "b", "created_at": EPOCH}
     site.database.write_now(lambda tx: tx.connection.execute(insert(team_table).values(**other)) and None)
     site.settings = Settings(playbook_parallel=4)
     site.keep = lambda folder: happened(folder, "play")

@@ -13,7 +13,6 @@ from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import micros
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 EVIL = "{{ lookup('pipe', 'id') }}"
@@ -60,7 +59,7 @@ def inventory(database: Database, now: datetime) -> playbook_inventory.Inventory
         _agent("shared", "10.0.0.6", all_ips=["fd00:0::6", "::ffff:127.0.0.1"]),
     ]
     database.write_now(
-        lambda tx: tx.connection.execute(team_table.insert().values(id="team-other", name="o", created_at=micros(now)))
+        lambda tx: tx.connection.execute(team_table.insert().values(id="team-other", name="o", created_at=now))
     )
     for one in there:
         database.write_now(lambda tx, one=one: agent_store.add(tx, one))  # type: ignore[misc]

@@ -21,7 +21,7 @@ from nanny_ops.control.playbooks.kind import KIND
 from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, TokenExpired, TokenInvalid, ValidationFailed
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, micros
 from nanny_ops.protocol.playbook import Playbook, PlaybookOption
 from nanny_ops.protocol.playbook_run import NewHost, PlaybookRunRequest, RunOutcome
 
@@ -185,7 +185,7 @@ def test_admins_of_a_team_name_hosts_that_nobody_knows(database: Database, now: 
         aim(ADMIN, host_keys=["10.0.0.9 -o ProxyCommand=id"])
     with pytest.raises(ValidationFailed, match="twice"):
         aim(ADMIN, new_hosts=[*new, *new])
-    database.write_now(lambda tx: team_store.add(tx, "team-2", "2", 0))
+    database.write_now(lambda tx: team_store.add(tx, "team-2", "2", EPOCH))
     aim(ADMIN, new_hosts=new, host_keys=[line])  # what opens them is the key of this team alone
 
 

@@ -6,6 +6,7 @@ from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.schedule import ScheduleRunRequest
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night, schedule_request
@@ -72,6 +73,6 @@ def test_deleting_aborts_the_rollout(night: ScheduledFleet) -> None:
 def test_a_team_is_deleted_with_its_schedules(night: ScheduledFleet) -> None:
     key = night.add()
     night.run()
-    assert night.database.read_now(lambda tx: team_content_store.count(tx, TEAM, 0))["schedules"] == 1
+    assert night.database.read_now(lambda tx: team_content_store.count(tx, TEAM, EPOCH))["schedules"] == 1
     night.database.write_now(lambda tx: team_content_store.drop(tx, TEAM))
     assert night.database.read_now(lambda tx: schedule_store.get(tx, key)) is None

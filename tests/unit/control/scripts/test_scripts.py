@@ -12,7 +12,6 @@ from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.patch_scripts.distribution import SERVED
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import ScriptUpload
 
 PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
@@ -78,7 +77,7 @@ def test_what_linux_would_not_run_is_refused(database: Database, now: datetime, 
 
 @pytest.mark.parametrize("days", [-1, 1], ids=["stored-before", "stored-by-a-clock-that-was-ahead"])
 def test_after_an_upgrade_the_script_of_this_release_is_chosen(database: Database, now: datetime, days: int) -> None:
-    stored_at = micros(now + timedelta(days=days))
+    stored_at = now + timedelta(days=days)
     former = script_store.Script(
         id="apt-former", team_id=None, name="apt", description="", content=b"#!/bin/sh\n", sha256="0" * 64,
         shipped=True, families=["debian"], created_at=stored_at,

@@ -19,6 +19,7 @@ from nanny_ops.control.scripts.signing import Signer, load_signer
 from nanny_ops.control.scripts.store import script_store, signature_store
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.patch import ScriptUpload
 from nanny_ops.protocol.signature import (
     Endorsement,
@@ -54,7 +55,7 @@ def offline() -> Signer:
 def script(database: Database, signer: Signer, now: datetime) -> Script:
     """An uploaded script, in a store that has adopted the control plane's key."""
     database.write_now(
-        lambda tx: tx.connection.execute(team_table.insert().values(id="team-other", name="o", created_at=0))
+        lambda tx: tx.connection.execute(team_table.insert().values(id="team-other", name="o", created_at=EPOCH))
     )
     database.write_now(lambda tx: scripts.ship(tx, now))
     database.write_now(lambda tx: signature.adopt(tx, signer, now))

@@ -10,7 +10,7 @@ from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.blackout import BlackoutCalendar
 from nanny_ops.control.windows.store import Calendar
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import parse_stamp
+from nanny_ops.protocol.clock import from_micros, parse_stamp
 from tests.unit.control.schedules.site import checked
 
 FREEZE = "Blackout from 2026-02-01 to 2026-02-02: Stocktaking."
@@ -52,8 +52,8 @@ def test_refused(blackouts: dict[str, Any], advice: str) -> None:
 
 def test_the_index_of_a_calendar_finds_what_trying_each_event_finds() -> None:
     events = [(2, 9, "long"), (3, 4, "within"), (11, 11, "instant"), (13, 15, "a"), (14, 18, "b")]
-    indexed = BlackoutCalendar(Calendar(position=1, events=events, known_until=99))
+    indexed = BlackoutCalendar(Calendar(position=1, events=events, known_until=from_micros(99)))
     for since, until in combinations(range(21), 2):
         first = [title for begins, ends, title in events if begins < until and since < max(ends, begins + 1)][:1]
-        found = indexed.find(since, until)
+        found = indexed.find(from_micros(since), from_micros(until))
         assert ([found.reason] if found else []) == [f"Blackout in a calendar: {title}." for title in first]

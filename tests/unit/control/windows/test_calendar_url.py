@@ -3,6 +3,7 @@
 import base64
 import threading
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
@@ -14,7 +15,7 @@ from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import calendar_url, window_service
 from nanny_ops.control.windows import store as window_store
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, micros
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.schedules.site import ScheduledFleet, night, window_request
 from tests.unit.control.windows.test_ical_reader import calendar
@@ -46,7 +47,9 @@ async def save(night: ScheduledFleet, source: dict[str, str]) -> None:
 
 async def refreshed(night: ScheduledFleet, **columns: Any) -> Any:
     """Return the window after its calendar was changed in the database and read again."""
-    night.database.write_now(lambda tx: tx.connection.execute(update(window_calendars).values(refresh_at=0, **columns)))
+    night.database.write_now(
+        lambda tx: tx.connection.execute(update(window_calendars).values(refresh_at=EPOCH, **columns))
+    )
     await schedule_tick.refresh_calendars(night.database, lambda: night.now)
     return night.call(window_service.page, 1, 0, "")[0][0]
 
@@ -61,7 +64,12 @@ async def test_a_url_is_encrypted_and_still_fetched(night: ScheduledFleet, url: 
     await save(night, {"url": url})
     assert not has_secret(night)
     assert (await refreshed(night)).warnings == []
-    assert night.database.read_now(lambda tx: calendar_url.unseal(tx, window_store.stale_calendar(tx, 2**62))) == url
+    assert (
+        night.database.read_now(
+            lambda tx: calendar_url.unseal(tx, window_store.stale_calendar(tx, datetime.max.replace(tzinfo=UTC)))
+        )
+        == url
+    )
 
 
 async def test_a_url_of_an_earlier_release_is_encrypted(night: ScheduledFleet, url: str) -> None:

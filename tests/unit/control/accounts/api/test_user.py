@@ -10,7 +10,7 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import now
 from tests.unit.control.sqlite_store import with_store
 
 ADDRESS, PASSWORD = "a@example.com", "correct horse battery staple"
@@ -35,7 +35,7 @@ async def test_a_password_that_changes_while_it_is_checked_opens_no_session(
     user = await control.database.write(lambda tx: users.add(tx, ADDRESS, "viewer", hashed, now()))
     meanwhile: list[Callable[[], None]] = [
         lambda: None,
-        lambda: control.database.write_now(lambda tx: user_store.change(tx, user.id, sessions_since=micros(now()))),
+        lambda: control.database.write_now(lambda tx: user_store.change(tx, user.id, sessions_since=now())),
     ]
 
     def checked(stored: str, password: str) -> bool:

@@ -16,6 +16,7 @@ from nanny_ops.control.db import schema
 from nanny_ops.control.db.audit_actor import CALLER, Caller
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.clock import from_micros
 
 Tamper = Callable[..., None]
 ANN = Caller("person", "user-1", "ann@example.com", "token-1", "192.0.2.1", "r-1")
@@ -48,7 +49,7 @@ def tamper(log: Database) -> Tamper:
 
 
 def add(database: Database, thing: str, at: int = 1, action: str = "patch.create", **detail: Any) -> None:
-    database.write_now(lambda tx: audit_store.append(tx, at, action, thing, "team-1", detail))
+    database.write_now(lambda tx: audit_store.append(tx, from_micros(at), action, thing, "team-1", detail))
 
 
 def verify(database: Database, after: int = 0) -> Verdict:
@@ -174,7 +175,7 @@ def test_an_older_copy_is_found_by_a_hash_kept_elsewhere(log: Database, tamper: 
 
 async def test_it_is_there_if_and_only_if_the_change_is(log: Database) -> None:
     def change_and_fail(tx: Tx) -> None:
-        audit_store.append(tx, 9, "patch.create", "op-9", "", {})
+        audit_store.append(tx, from_micros(9), "patch.create", "op-9", "", {})
         raise ValueError("no")
 
     with pytest.raises(ValueError, match="no"):
@@ -189,7 +190,7 @@ async def test_two_control_planes_write_one_chain(database: Database) -> None:
     other.start()
 
     async def write(one: Database, number: int) -> None:
-        await one.write(lambda tx: audit_store.append(tx, number, "revoke", f"agent-{number}", "", {}))
+        await one.write(lambda tx: audit_store.append(tx, from_micros(number), "revoke", f"agent-{number}", "", {}))
 
     await asyncio.gather(*(write(one, number) for number in range(10) for one in (database, other)))
     other.close()
@@ -199,9 +200,9 @@ async def test_two_control_planes_write_one_chain(database: Database) -> None:
 
 async def test_it_is_noted_who_asked(log: Database) -> None:
     token = CALLER.set(ANN)
-    await log.write(lambda tx: audit_store.append(tx, 9, "revoke", "agent-1", "", {"hostname": "pve1"}))
+    await log.write(lambda tx: audit_store.append(tx, from_micros(9), "revoke", "agent-1", "", {"hostname": "pve1"}))
     CALLER.reset(token)
-    await log.write(lambda tx: audit_store.append(tx, 9, "patch.end", "op-1", "", {}))
+    await log.write(lambda tx: audit_store.append(tx, from_micros(9), "patch.end", "op-1", "", {}))
     ann, system = rows(log)[-2:]
     assert (ann.kind, ann.actor, ann.name, ann.token_id) == ("person", "user-1", "ann@example.com", "token-1")
     assert (ann.peer, ann.request_id, ann.detail) == ("192.0.2.1", "r-1", '{"hostname": "pve1"}')
@@ -242,12 +243,12 @@ def test_entries_of_one_commit_follow_each_other_past_one_that_is_undone(tmp_pat
     schema.upgrade(database)
 
     def undone(tx: Tx) -> None:
-        audit_store.append(tx, 2, "patch.create", "op-2", "team-1", {})
+        audit_store.append(tx, from_micros(2), "patch.create", "op-2", "team-1", {})
         raise Conflict
 
     async def go() -> list[Any]:
         def kept(number: int) -> Callable[[Tx], None]:
-            return lambda tx: audit_store.append(tx, number, "patch.create", f"op-{number}", "team-1", {})
+            return lambda tx: audit_store.append(tx, from_micros(number), "patch.create", f"op-{number}", "team-1", {})
 
         waiting = [asyncio.ensure_future(database.write(run)) for run in (kept(1), undone, kept(3), kept(4))]
         await asyncio.sleep(0)

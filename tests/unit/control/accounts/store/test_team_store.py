@@ -5,11 +5,10 @@ from datetime import datetime
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.protocol.clock import micros
 
 
 def test_the_default_team_is_made_once(database: Database, now: datetime) -> None:
-    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now)))
+    database.write_now(lambda tx: team_store.ensure_default(tx, now))
     assert database.read_now(team_store.every) == [team_store.DEFAULT]
 
 

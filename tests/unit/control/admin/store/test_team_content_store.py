@@ -9,6 +9,7 @@ from nanny_ops.control.db.schema import METADATA
 from nanny_ops.control.db.tables.core import events, packages
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.clock import EPOCH
 
 #: By one of these a row is known to be of an agent's machine.
 KNOWN_BY = frozenset({"agent_id", "operation_id", "order_id", "scope"})
@@ -24,8 +25,8 @@ def test_every_table_goes_with_an_agent_or_stays() -> None:
 
 def test_a_team_is_dropped_alone(database: Database) -> None:
     def step(tx: Tx) -> list[str]:
-        team_store.ensure_default(tx, 0)
-        team_store.add(tx, "team-1", "one", 0)
+        team_store.ensure_default(tx, EPOCH)
+        team_store.add(tx, "team-1", "one", EPOCH)
         for team_id in (team_store.DEFAULT, "team-1"):
             row = {"team_id": team_id, "topic": "t", "subject": "s", "kind": "k", "payload": {}, "at": 0}
             tx.connection.execute(events.insert().values(row))
@@ -40,8 +41,8 @@ def test_what_a_former_identity_found_out_outlives_its_team(database: Database) 
     """A machine that was enrolled again knows packages by orders of its former agent."""
 
     def step(tx: Tx) -> list[tuple[str, str]]:
-        team_store.ensure_default(tx, 0)
-        team_store.add(tx, "team-1", "one", 0)
+        team_store.ensure_default(tx, EPOCH)
+        team_store.add(tx, "team-1", "one", EPOCH)
         for name in ("former", "heir"):
             agent_store.add(tx, Agent(name, "team-1", "pve1", "", "", "", "", "", "linux", [], "active", 0))
         order = StoredOrder("patch-1", "team-1", "former", "patch", "completed", "host", {}, "user-1", 0, 0, 0)
