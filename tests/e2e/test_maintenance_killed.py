@@ -10,7 +10,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.cluster import Ceph
 from tests.e2e.maintenance_site import MaintenanceSite, add_ha_and_ceph, guests_of
 from tests.e2e.site import Post
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 
 STEPS = {"plan", "scan", "check", "evacuate", "confirm", "patch", "reboot", "settle", "restore", "verify"}
 

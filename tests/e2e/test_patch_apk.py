@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.lab.image import cache_dir
 from tests.e2e.foreign import APK, Foreign
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 from tests.support.machines.manager_image import manager_image
 from tests.support.machines.tree import tree_hash
 

@@ -13,7 +13,7 @@ import pytest
 
 from nanny_ops.lab.image import cache_dir
 from tests.e2e.foreign import MANAGERS, Foreign, Manager
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 from tests.support.machines.manager_image import manager_image
 from tests.support.machines.sample_packages import INSTALLED, SamplePackage
 from tests.support.machines.tree import tree_hash

@@ -15,7 +15,7 @@ from nanny_ops.lab.pve.state.storage import Storage
 from tests.e2e.agent_process import processes_naming
 from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.support import served_page
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 
 pytestmark = pytest.mark.lxc
 

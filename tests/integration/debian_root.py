@@ -1,23 +1,17 @@
 """The shipped apt script on each Debian that is still met, in a process namespace of its own, under three shells."""
 
 import os
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-import pytest
-
 from nanny_ops.lab import demo_guest
 from nanny_ops.lab.apt_repository import OFFERED
-from nanny_ops.lab.image import cache_dir, debian_image, lay_image, lift_image
+from nanny_ops.lab.image import cache_dir, debian_image
 from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.machine.packages.note import Notes, read
 from nanny_ops.machine.run import ProcessResult, run
-from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
-from tests.support.lab_fixtures import need_real_containers
 from tests.support.machines.tree import tree_hash
-from tests.support.tiers import is_full
 
 ALL = sorted(deb.name for deb in OFFERED)
 RELEASES = {"bullseye": ["sh"], "bookworm": ["/busybox", "ash"], "trixie": ["bash"]}
@@ -68,25 +62,9 @@ class Root:
         return {path: digest for path, digest in found.items() if path not in VOLATILE}
 
 
-def _image(suite: str) -> Path:
+def image_of(suite: str) -> Path:
     cache = cache_dir(dict(os.environ))
     if suite == "bookworm":
         return demo_guest.prepared_image(cache)
     base = machine_image(cache, suite) if suite == "trixie" else debian_image(cache, suite=suite)
     return demo_guest.prepared_image(cache, base=base)
-
-
-@pytest.fixture(params=list(RELEASES) if is_full() else ["bookworm"])
-def root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
-    """Debian 12, and in ``./run test full`` each Debian."""
-    need_real_containers()
-    place = tmp_path / "root"
-    lay_image(_image(request.param), place)
-    try:
-        one = Root(place, RELEASES[request.param])
-        (place / "root/apt.sh").write_bytes(assembled("apt.sh"))
-        (place / "busybox").write_bytes(Path("/usr/bin/busybox").read_bytes())
-        (place / "busybox").chmod(0o755)
-        yield one
-    finally:
-        lift_image(place)

@@ -4,9 +4,7 @@ import pytest
 
 from nanny_ops.lab.deb import Deb
 from tests.integration.apt_vendor import install, publish
-from tests.integration.debian_root import Root, root
-
-__all__ = ["root"]
+from tests.integration.debian_root import Root
 
 pytestmark = pytest.mark.lxc
 

@@ -8,10 +8,8 @@ from nanny_ops.lab.apt_repository import AptRepository
 from nanny_ops.lab.deb import Deb
 from nanny_ops.lab.image import configured_mirror
 from nanny_ops.machine.run import run
-from tests.integration.debian_root import ALL, Root, root
+from tests.integration.debian_root import ALL, Root
 from tests.support.processes import TIME_LIMIT
-
-__all__ = ["root"]
 
 pytestmark = pytest.mark.lxc
 

@@ -17,7 +17,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.package_list import parse
 from nanny_ops.protocol.patch_report import LockHolder, RemainingPackage
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 
 pytestmark = pytest.mark.lxc
 

@@ -10,7 +10,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.cluster import Ceph
 from nanny_ops.protocol.diagnosis import Scope
 from tests.diagnosis_faults.play import FAULTS, investigate, play
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 
 pytestmark = pytest.mark.lxc
 

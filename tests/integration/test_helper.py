@@ -8,7 +8,6 @@ import select
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -115,14 +114,6 @@ def wait(ask: "object", job_id: str, phase: JobPhase) -> JobState:
         assert time.monotonic() < ends, f"still {state.phase}"
         time.sleep(0.05)
     return state
-
-
-@pytest.fixture
-def folder() -> Iterator[Path]:
-    """A folder that all may go through, with a path short enough for a socket."""
-    with tempfile.TemporaryDirectory() as made:
-        Path(made).chmod(0o711)
-        yield Path(made)
 
 
 @pytest.fixture

@@ -7,10 +7,10 @@ import pytest
 
 from nanny_ops.machine.verbs import DrainJob, StartJob
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
-from tests.integration.test_helper import Helper, folder
+from tests.integration.test_helper import Helper
 from tests.unit.machine.drain.node import Node, node
 
-__all__ = ["folder", "node"]
+__all__ = ["node"]
 
 
 def test_a_guest_moves_and_the_reading_comes_back(folder: Path, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:

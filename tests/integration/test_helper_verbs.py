@@ -1,7 +1,10 @@
 """Attacks on the helper's other verbs, over its socket: what owner or catalogue forbid is refused, and logged."""
 
 import asyncio
+import contextlib
 import os
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -20,13 +23,19 @@ from nanny_ops.machine.verbs import (
 )
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.signature import SigningKey, key_id
-from tests.integration.test_helper import Helper, folder, helper
+from tests.integration.test_helper import Helper
 from tests.support.job_contract import KEY, PUBLIC
 from tests.support.steps import step
 
-__all__ = ["folder", "helper"]
 HOST = RebootJob(job_id="r", vmid=None, reason="", timeout_seconds=60)
 NOTHING = PruneJob(job_id="r", vmid=101, snapshots=[], timeout_seconds=60)
+
+
+@pytest.fixture
+def helper(folder: Path) -> Iterator[Helper]:
+    with contextlib.closing(Helper(folder)) as made:
+        made.start()
+        yield made
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -11,14 +12,13 @@ from proxmoxer import ProxmoxAPI
 
 from nanny_ops.lab.apt_repository import INSTALLED, OFFERED
 from nanny_ops.lab.deb import Deb
+from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.machine.run import ProcessResult, run
-from tests.support.lab_fixtures import real_lab
+from tests.support.containers import need_real_containers
 from tests.support.machines.tree import tree_hash
 from tests.support.processes import TIME_LIMIT
-
-__all__ = ["real_lab"]
 
 pytestmark = pytest.mark.lxc
 
@@ -49,6 +49,14 @@ def api(lab: Lab) -> ProxmoxAPI:
     return ProxmoxAPI(
         where.hostname, port=where.port, user=user, token_name=name, token_value=secret, verify_ssl=ca_file
     )
+
+
+@pytest.fixture(scope="module")
+def real_lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """A lab of three nodes and twelve guests; containers 101 (pve1) and 102 (pve2) are real."""
+    need_real_containers()
+    with Lab(LabPlan(), tmp_path_factory.mktemp("lab"), refusal_delay=0.05) as lab:
+        yield lab
 
 
 def test_it_is_a_machine_of_its_own(running: Lab) -> None:

@@ -10,7 +10,7 @@ from nanny_ops.lab.image import cache_dir, lay_image, lift_image
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.lxc import containers_in
 from tests.support import processes
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 
 pytestmark = pytest.mark.lxc
 

@@ -19,7 +19,7 @@ from nanny_ops.machine.plan import HookScript, Plan
 from nanny_ops.machine.supervisor import Supervisor
 from nanny_ops.machine.verbs import JobResult, ScriptJob
 from nanny_ops.protocol.probe import Probe
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 from tests.unit.machine.fake_pct import FakePct
 
 VMID = 101

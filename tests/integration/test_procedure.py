@@ -33,8 +33,8 @@ from nanny_ops.machine.verbs import JobPhase, JobResult, ProxmoxAccess, ScriptJo
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.quick_pace import quick_pace
 from tests.support import processes, served_page
+from tests.support.containers import need_real_containers
 from tests.support.job_contract import supervisors
-from tests.support.lab_fixtures import need_real_containers
 from tests.support.served_page import ONE
 
 pytestmark = pytest.mark.lxc

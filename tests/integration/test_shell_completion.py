@@ -2,14 +2,23 @@
 
 import os
 import subprocess
+import threading
+from collections.abc import Iterator
+from http.server import ThreadingHTTPServer
 from pathlib import Path
 
 import pexpect
 import pytest
 
-from tests.unit.cli.operator.support.test_completion import PROGRAM, plane
+from tests.unit.cli.operator.support.test_completion import PROGRAM, Plane
 
-__all__ = ["plane"]
+
+@pytest.fixture(scope="module")
+def plane() -> Iterator[str]:
+    with ThreadingHTTPServer(("127.0.0.1", 0), Plane) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

@@ -1,4 +1,4 @@
-"""A control plane with a small fleet whose runs can be paused: the fixtures ``plane`` and ``asker``."""
+"""A control plane with a small fleet whose runs can be paused, and conversations with it."""
 
 import contextlib
 import json
@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import httpx
-import pytest
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.agents.store import agent_store
@@ -26,7 +25,6 @@ from tests.unit.control import batch_site
 QUESTION, GREETING, CHANGE = "List all guests", "Hello", "Reboot web1"
 PATIENCE = 90
 Frames = Iterator[dict[str, Any]]
-_PLANE = pytest.StashKey[Server]()
 
 
 def make_plane(folder: Path, **env: str) -> Server:
@@ -40,27 +38,6 @@ def make_plane(folder: Path, **env: str) -> Server:
             lambda tx: tx.connection.execute(reporters.update().values(until=micros(now() + timedelta(days=1))))
         )
     return server
-
-
-@pytest.fixture
-def plane(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Server:
-    """Return the control plane of this process; a session fixture would start one for each module that imports it."""
-    if _PLANE not in pytestconfig.stash:
-        server = make_plane(tmp_path_factory.mktemp("conversations"))
-        pytestconfig.add_cleanup(server.stop)
-        server.start()
-        pytestconfig.stash[_PLANE] = server
-    server = pytestconfig.stash[_PLANE]
-    # The agent would be offline 15 minutes after the first test.
-    server.in_store(lambda tx: agent_store.change(tx, "a1", last_seen=micros(now())))
-    return server
-
-
-@pytest.fixture
-def asker(plane: Server) -> Iterator[httpx.Client]:
-    """Return the client of a new operator."""
-    with new_person(plane) as client:
-        yield client
 
 
 def new_person(server: Server, role: str = "operator") -> httpx.Client:

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 import httpx
-import pytest
 import uvicorn
 from fastapi import FastAPI
 from websockets.exceptions import ConnectionClosed
@@ -131,19 +130,3 @@ def serve_app(data_dir: Path, **env: str) -> Iterator[ServedApp]:
     finally:
         server.should_exit = True
         thread.join(PATIENCE)
-
-
-@pytest.fixture(scope="module")
-def shared_app(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServedApp]:
-    with serve_app(tmp_path_factory.mktemp("served") / "data", NANNY_AUTHORIZED_JAVASCRIPT_ORIGINS=FRONTEND) as served:
-        yield served
-
-
-@pytest.fixture
-def plane(shared_app: ServedApp) -> Iterator[ServedApp]:
-    """Return the module's control plane, and restore its settings, clock and limits afterwards."""
-    before = dict(vars(shared_app.control.settings))
-    yield shared_app
-    shared_app.configure(**before)
-    shared_app.control.clock, shared_app.control.limits = now, Limits(enabled=False)
-    shared_app.http.cookies.clear()

@@ -21,7 +21,7 @@ from nanny_ops.lab.lab import PROGRAMS, Lab
 from nanny_ops.machine.run import run
 from tests.integration.conformance.rig_lab import opened
 from tests.integration.conformance.transcript import Transcript, differ, transcripts
-from tests.support.lab_fixtures import need_real_containers
+from tests.support.containers import need_real_containers
 from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.lxc

@@ -10,9 +10,12 @@ from sqlalchemy import create_engine, text
 
 from nanny_ops.control import legacy
 from nanny_ops.control.db.database import Database, sqlite_url
+from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.app_fixtures import fleet, order_command
 from tests.unit.control.console_fixtures import console, plain_log
+from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.postgres_store import TEMPLATE, PostgresStore, address, create
+from tests.unit.control.rollouts.site import build
 from tests.unit.control.sqlite_store import FILE, NOW, migrate, with_store
 
 __all__ = ["console", "fleet", "order_command", "plain_log"]
@@ -69,3 +72,13 @@ def emptied(url: str) -> str:
         connection.execute(text("CREATE SCHEMA public"))
     engine.dispose()
     return url
+
+
+@pytest.fixture
+def sim(database: Database, now: datetime) -> SimulatedFleet:
+    return build(database, now)
+
+
+@pytest.fixture
+def nodes(database: Database, now: datetime) -> Nodes:
+    return Nodes(database, now)

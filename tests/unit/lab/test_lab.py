@@ -13,10 +13,8 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.certificate import fingerprint
 from nanny_ops.machine.run import run
-from tests.support.lab_fixtures import simulated_lab
 from tests.support.processes import TIME_LIMIT
 
-__all__ = ["simulated_lab"]
 #: Python 3.13 does not take the lab's CA, as it does not take those of most clusters.
 pytestmark = pytest.mark.filterwarnings("ignore:Unverified HTTPS")
 

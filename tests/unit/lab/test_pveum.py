@@ -9,10 +9,8 @@ from nanny_ops.lab.command_line import Refused
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pveum import PVEUM, schema_lookup, written
 from nanny_ops.machine.run import ProcessResult, run
-from tests.support.lab_fixtures import simulated_lab
 from tests.support.processes import TIME_LIMIT
 
-__all__ = ["simulated_lab"]
 #: Python 3.13 does not take the lab's CA, as it does not take those of most clusters.
 pytestmark = [pytest.mark.process, pytest.mark.filterwarnings("ignore:Unverified HTTPS")]
 TABLE = """\

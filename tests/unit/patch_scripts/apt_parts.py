@@ -3,23 +3,12 @@
 import shutil
 from pathlib import Path
 
-import pytest
-
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import FOLDER
 from tests.support.processes import TIME_LIMIT
 
 #: Debian's is mawk; a minimal system has busybox's, an administrator may have installed gawk.
 AWKS = [name for name in ("mawk", "gawk", "busybox") if shutil.which(name)]
-
-
-@pytest.fixture(params=AWKS)
-def awk(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    """A folder in which "awk" is one of them, to stand first in PATH."""
-    folder = tmp_path / "awk"
-    folder.mkdir()
-    (folder / "awk").symlink_to(str(shutil.which(request.param)))
-    return folder
 
 
 def call(awk: Path, parts: tuple[str, ...], text: str, work: Path) -> list[str]:

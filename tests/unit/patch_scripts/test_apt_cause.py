@@ -5,9 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.tree import ROOT
-from tests.unit.patch_scripts.apt_parts import awk, call
-
-__all__ = ["awk"]
+from tests.unit.patch_scripts.apt_parts import call
 
 #: Sections of "## name", what was said on stderr, and "=> " with the cause that has to come first.
 CASES = (ROOT / "tests/recorded/apt/causes.txt").read_text().split("## ")[1:]

@@ -4,9 +4,7 @@ import shutil
 from pathlib import Path
 
 from tests.support.tree import ROOT
-from tests.unit.patch_scripts.apt_parts import awk, call
-
-__all__ = ["awk"]
+from tests.unit.patch_scripts.apt_parts import call
 
 RECORDED = ROOT / "tests/recorded/apt"
 DVD = "Debian GNU/Linux 12.5.0 _Bookworm_ - Official amd64 DVD Binary-1 with firmware 20240210-11:27"

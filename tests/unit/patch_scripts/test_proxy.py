@@ -4,9 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.patch_scripts.apt_parts import awk, call
-
-__all__ = ["awk"]
+from tests.unit.patch_scripts.apt_parts import call
 
 pytestmark = pytest.mark.process
 

@@ -5,9 +5,7 @@ from sqlalchemy import select
 
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.tables.core import events
-from tests.unit.control.maintenance.site import Nodes, nodes
-
-__all__ = ["nodes"]
+from tests.unit.control.maintenance.site import Nodes
 
 
 def asked(nodes: Nodes) -> list[str]:

@@ -9,10 +9,9 @@ from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest
 from tests.fakes.simulated_fleet import SimulatedFleet, request
 from tests.unit.control.batch_site import PERSON
-from tests.unit.control.maintenance.site import Nodes, nodes
-from tests.unit.control.rollouts.site import CANARY, sim
+from tests.unit.control.maintenance.site import Nodes
+from tests.unit.control.rollouts.site import CANARY
 
-__all__ = ["nodes", "sim"]
 MAC = "BC:24:11:00:00:6E"
 
 

@@ -5,7 +5,6 @@ from datetime import datetime
 from typing import Any
 
 import msgspec
-import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx
@@ -65,8 +64,3 @@ class Nodes(SimulatedFleet):
         """Return the changes that have begun on a node, or on all."""
         jobs = [job for job in self.jobs if node in ("", job.machine.name)]
         return [kind for job in jobs if (kind := job.order.request.get("action", job.kind)) in CHANGES]
-
-
-@pytest.fixture
-def nodes(database: Database, now: datetime) -> Nodes:
-    return Nodes(database, now)

@@ -9,9 +9,7 @@ from nanny_ops.control.maintenance import drain
 from nanny_ops.errors import Conflict
 from nanny_ops.machine.policy import Policy, report
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.maintenance.site import Nodes, nodes
-
-__all__ = ["nodes"]
+from tests.unit.control.maintenance.site import Nodes
 
 
 def test_an_older_agent_is_refused(nodes: Nodes) -> None:

@@ -11,9 +11,7 @@ from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.maintenance import NodeStep
 from nanny_ops.protocol.patch import PatchRequest
 from tests.unit.control.batch_site import PERSON
-from tests.unit.control.maintenance.site import HOMES, Nodes, nodes
-
-__all__ = ["nodes"]
+from tests.unit.control.maintenance.site import HOMES, Nodes
 
 
 @pytest.mark.parametrize("step", get_args(NodeStep))

@@ -6,9 +6,8 @@ import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from tests.fakes.simulated_cluster import SimulatedCluster
-from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes, nodes
+from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes
 
-__all__ = ["nodes"]
 CONTAINER: dict[str, Any] = {"kind": "lxc"}
 TIED: dict[str, Any] = {"kind": "lxc", "local_resources": ["mp0"]}
 ALLOWED: dict[str, Any] = {"restart_containers": True, "allow_downtime": True, "wait_seconds": 120}

@@ -4,9 +4,7 @@ from datetime import timedelta
 
 from nanny_ops.control.maintenance.order import GATE_SECONDS
 from nanny_ops.protocol.clock import stamp
-from tests.unit.control.maintenance.site import HOMES, Nodes, nodes
-
-__all__ = ["nodes"]
+from tests.unit.control.maintenance.site import HOMES, Nodes
 
 
 def test_a_node_that_does_not_fit_is_first_in_the_next_window(nodes: Nodes) -> None:

@@ -10,9 +10,7 @@ from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.schedules import metrics as schedule_metrics
 from nanny_ops.protocol.clock import stamp
 from tests.unit.control.batch_site import PERSON, TEAM
-from tests.unit.control.maintenance.site import Nodes, nodes
-
-__all__ = ["nodes"]
+from tests.unit.control.maintenance.site import Nodes
 
 
 def busy(nodes: Nodes) -> set[str]:

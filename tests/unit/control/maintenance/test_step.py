@@ -7,9 +7,7 @@ import pytest
 
 from nanny_ops.control.maintenance import step
 from nanny_ops.protocol.drain import Gate
-from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes, nodes
-
-__all__ = ["nodes"]
+from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes
 
 
 def test_one_node_after_the_other(nodes: Nodes) -> None:

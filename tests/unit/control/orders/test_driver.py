@@ -1,6 +1,7 @@
 """The loop that advances parent orders."""
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import pytest
@@ -12,11 +13,6 @@ from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.rollouts.site import sim
-
-__all__ = ["sim"]
-
-from concurrent.futures import ThreadPoolExecutor
 
 
 def test_a_step_that_fails_is_postponed_and_the_others_go_on(

@@ -6,9 +6,6 @@ from typing import Any
 import pytest
 
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.rollouts.site import sim
-
-__all__ = ["sim"]
 
 HOSTS: dict[str, Any] = {"select": {"kinds": ["host"]}, "reboot": "always", "wait_seconds": 120}
 

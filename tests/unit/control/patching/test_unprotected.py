@@ -1,16 +1,27 @@
 """A patch without the protection that it asked for succeeds, and no summary hides that."""
 
+from collections.abc import Iterator
+from datetime import datetime
+
 import pytest
 
 from nanny_ops.cli.operator.rollouts import rollout_view
+from nanny_ops.control.db.database import Database
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.patch_report import Protection
-from tests.unit.control.notifications.conftest import Site, site
+from tests.fakes.receiver import serve_hook
+from tests.unit.control.notifications.conftest import Site
 from tests.unit.control.schedules.site import DAY, ScheduledFleet, night
 
-__all__ = ["night", "site"]
+__all__ = ["night"]
 PREFER = {"mode": "apply", "protect": "prefer-snapshot"}
 BARE = Protection(why_not="Bind mounts prevent it: mp0.")
+
+
+@pytest.fixture
+def site(database: Database, now: datetime) -> Iterator[Site]:
+    with serve_hook() as hook:
+        yield Site(database, now, hook)
 
 
 def test_a_rollout_names_the_target_even_after_its_reboot(

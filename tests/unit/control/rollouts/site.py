@@ -2,8 +2,6 @@
 
 from datetime import datetime
 
-import pytest
-
 from nanny_ops.control.db.database import Database
 from tests.fakes.simulated_fleet import SimulatedFleet
 
@@ -16,8 +14,3 @@ def build(database: Database, now: datetime) -> SimulatedFleet:
     fleet = SimulatedFleet(database, now)
     fleet.add_cluster("lab", ["pve1", "pve2", "pve3"], GUESTS)
     return fleet
-
-
-@pytest.fixture
-def sim(database: Database, now: datetime) -> SimulatedFleet:
-    return build(database, now)

@@ -7,9 +7,7 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.protocol.clock import micros
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.batch_site import PERSON, TEAM
-from tests.unit.control.rollouts.site import ONE_BY_ONE, sim
-
-__all__ = ["sim"]
+from tests.unit.control.rollouts.site import ONE_BY_ONE
 
 
 def test_cancelling_lets_running_orders_finish(sim: SimulatedFleet) -> None:

@@ -12,9 +12,6 @@ from nanny_ops.protocol.rollout import RolloutPlan
 from tests.fakes.simulated_fleet import SimulatedFleet, request
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.cost import cost_of
-from tests.unit.control.rollouts.site import sim
-
-__all__ = ["sim"]
 
 
 def plan(sim: SimulatedFleet, **fields: Any) -> RolloutPlan:

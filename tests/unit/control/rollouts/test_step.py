@@ -6,9 +6,7 @@ import pytest
 
 from nanny_ops.control.orders.store import wakeup_store
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.rollouts.site import CANARY, GUESTS, sim
-
-__all__ = ["sim"]
+from tests.unit.control.rollouts.site import CANARY, GUESTS
 
 
 def test_a_ring_starts_after_the_bake_time_of_the_one_before(sim: SimulatedFleet) -> None:

@@ -3,9 +3,7 @@
 import pytest
 
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.rollouts.site import GUESTS, sim
-
-__all__ = ["sim"]
+from tests.unit.control.rollouts.site import GUESTS
 
 PROBED = {"mode": "apply", "probes": [{"kind": "tcp", "port": 80}]}
 

@@ -8,9 +8,7 @@ from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.batch_site import PERSON, TEAM
-from tests.unit.control.rollouts.site import GUESTS, ONE_BY_ONE, sim
-
-__all__ = ["sim"]
+from tests.unit.control.rollouts.site import GUESTS, ONE_BY_ONE
 
 
 def night(sim: SimulatedFleet, seconds: int) -> str:

@@ -4,9 +4,6 @@ from nanny_ops.control.patching.store import unprotected_store
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch_report import Protection
 from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
-from tests.unit.control.rollouts.site import sim
-
-__all__ = ["sim"]
 
 
 def test_by_parent_team_and_time(sim: SimulatedFleet) -> None:

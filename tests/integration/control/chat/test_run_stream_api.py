@@ -12,20 +12,7 @@ from nanny_ops.control.chat.api.run_stream import PAGE
 from nanny_ops.protocol.clock import now
 from nanny_ops.protocol.sse import Reader
 from tests.integration.control.conftest import Server, client_of
-from tests.support.conversation import (
-    GREETING,
-    QUESTION,
-    asker,
-    frames_of,
-    holding,
-    listen,
-    plane,
-    read_turn,
-    send,
-    wait_for,
-)
-
-__all__ = ["asker", "plane"]
+from tests.support.conversation import GREETING, QUESTION, frames_of, holding, listen, read_turn, send, wait_for
 
 
 def raw_turn(client: httpx.Client, last_id: str) -> bytes:

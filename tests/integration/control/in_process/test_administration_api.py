@@ -9,14 +9,7 @@ from pydantic import SecretStr
 from nanny_ops import __version__
 from nanny_ops.control.admin import dependency
 from nanny_ops.errors import Unavailable
-from tests.support.served_app import (
-    PATIENCE,
-    ServedApp,
-    plane,
-    shared_app,
-)
-
-__all__ = ["plane", "shared_app"]
+from tests.support.served_app import PATIENCE, ServedApp
 
 
 @pytest.mark.rows("H-01", "H-02", "N-03")

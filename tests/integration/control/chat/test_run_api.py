@@ -4,20 +4,7 @@ import httpx
 import pytest
 
 from tests.integration.control.conftest import Server
-from tests.support.conversation import (
-    GREETING,
-    QUESTION,
-    ask,
-    asker,
-    error_of,
-    events_of,
-    holding,
-    new_person,
-    plane,
-    send,
-)
-
-__all__ = ["asker", "plane"]
+from tests.support.conversation import GREETING, QUESTION, ask, error_of, events_of, holding, new_person, send
 
 
 @pytest.mark.rows("G-02", "G-06", "G-07")

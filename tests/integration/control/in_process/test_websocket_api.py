@@ -14,20 +14,7 @@ from playwright.sync_api import Page
 from nanny_ops.control.assistant import supervisor as assistant_supervisor
 from nanny_ops.control.chat.api import socket_connection as socket_connection_api
 from nanny_ops.errors import RunFailed
-from tests.support.served_app import (
-    PATIENCE,
-    Frame,
-    ServedApp,
-    close_code,
-    plane,
-    receive,
-    send,
-    serve_app,
-    shared_app,
-    until,
-)
-
-__all__ = ["plane", "shared_app"]
+from tests.support.served_app import PATIENCE, Frame, ServedApp, close_code, receive, send, serve_app, until
 
 QUESTION = {"query": "Which guests need security updates?"}
 #: A client that knows only the API's description: the token in the URL, a switch on the type, pong as plain text.

@@ -8,16 +8,7 @@ from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator.main import app
 from tests.integration.control.conftest import Server
-from tests.support.conversation import (
-    CHANGE,
-    GREETING,
-    QUESTION,
-    asker,
-    plane,
-    token_of,
-)
-
-__all__ = ["asker", "plane"]
+from tests.support.conversation import CHANGE, GREETING, QUESTION, token_of
 
 
 @pytest.fixture(autouse=True)

@@ -6,18 +6,7 @@ import httpx
 import pytest
 
 from tests.integration.control.conftest import Server
-from tests.support.conversation import (
-    GREETING,
-    QUESTION,
-    ask,
-    asker,
-    error_of,
-    events_of,
-    new_person,
-    plane,
-)
-
-__all__ = ["asker", "plane"]
+from tests.support.conversation import GREETING, QUESTION, ask, error_of, events_of, new_person
 
 
 @pytest.mark.rows("T-02", "T-03", "T-04", "T-07")

@@ -12,15 +12,7 @@ from nanny_ops.cli.operator.server.serve import refuse_open_bind
 from nanny_ops.control.chat import threads
 from nanny_ops.errors import SettingsError
 from tests.integration.control.conftest import PASSWORD, email
-from tests.support.served_app import (
-    FRONTEND,
-    Account,
-    ServedApp,
-    plane,
-    shared_app,
-)
-
-__all__ = ["plane", "shared_app"]
+from tests.support.served_app import FRONTEND, Account, ServedApp
 
 
 def refusal(answer: httpx.Response) -> tuple[int, str]:

@@ -10,16 +10,7 @@ from nanny_ops.client import thread as thread_calls
 from nanny_ops.client.run import RunCalls
 from nanny_ops.errors import RunFailed
 from tests.integration.control.conftest import Server
-from tests.support.conversation import (
-    CHANGE,
-    QUESTION,
-    asker,
-    holding,
-    plane,
-    token_of,
-)
-
-__all__ = ["asker", "plane"]
+from tests.support.conversation import CHANGE, QUESTION, holding, token_of
 
 
 @pytest.fixture

@@ -16,15 +16,7 @@ from nanny_ops.control.accounts import oidc
 from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.fakes.identity_provider import CLIENT_ID, CLIENT_SECRET, serve_provider
-from tests.support.served_app import (
-    FRONTEND,
-    PATIENCE,
-    ServedApp,
-    plane,
-    shared_app,
-)
-
-__all__ = ["plane", "shared_app"]
+from tests.support.served_app import FRONTEND, PATIENCE, ServedApp
 
 # The provider keeps no sessions of its own.
 pytestmark = pytest.mark.filterwarnings("ignore:.*without an authorization session")

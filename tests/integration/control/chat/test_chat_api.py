@@ -14,18 +14,14 @@ from tests.integration.control.conftest import Server
 from tests.support.conversation import (
     GREETING,
     QUESTION,
-    asker,
     error_of,
     events_of,
     holding,
     listen,
     new_person,
-    plane,
     read_turn,
     send,
 )
-
-__all__ = ["asker", "plane"]
 
 
 @pytest.mark.rows("N-00", "N-04", "N-05", "N-06")

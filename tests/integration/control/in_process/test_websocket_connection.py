@@ -17,20 +17,7 @@ from nanny_ops.control.chat.api import socket_connection as socket_connection_ap
 from nanny_ops.control.chat.api.websocket import hub_of
 from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.events.store import event_store
-from tests.support.served_app import (
-    FRONTEND,
-    PATIENCE,
-    ServedApp,
-    close_code,
-    plane,
-    receive,
-    send,
-    shared_app,
-    until,
-    wait_for,
-)
-
-__all__ = ["plane", "shared_app"]
+from tests.support.served_app import FRONTEND, PATIENCE, ServedApp, close_code, receive, send, until, wait_for
 
 
 @pytest.fixture

@@ -6,15 +6,7 @@ import httpx
 import pytest
 
 from tests.integration.control.conftest import Server
-from tests.support.conversation import (
-    QUESTION,
-    asker,
-    frames_of,
-    holding,
-    plane,
-)
-
-__all__ = ["asker", "plane"]
+from tests.support.conversation import QUESTION, frames_of, holding
 
 
 @pytest.mark.rows("G-01", "HD-6", "HD-7", "HD-8", "HD-9")

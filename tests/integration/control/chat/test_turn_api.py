@@ -7,15 +7,7 @@ import httpx
 import pytest
 
 from tests.integration.control.conftest import Server, client_of
-from tests.support.conversation import (
-    CHANGE,
-    ask,
-    asker,
-    new_person,
-    plane,
-)
-
-__all__ = ["asker", "plane"]
+from tests.support.conversation import CHANGE, ask, new_person
 
 
 def decide(client: httpx.Client, answer: dict[str, Any], **more: Any) -> httpx.Response:

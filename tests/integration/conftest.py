@@ -1,0 +1,37 @@
+"""Fixtures of the tests of apt and of the helper."""
+
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.lab.image import lay_image, lift_image
+from nanny_ops.patch_scripts.assembled import assembled
+from tests.integration.debian_root import RELEASES, Root, image_of
+from tests.support.containers import need_real_containers
+from tests.support.tiers import is_full
+
+
+@pytest.fixture(params=list(RELEASES) if is_full() else ["bookworm"])
+def root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
+    """Debian 12, and in ``./run test full`` each Debian."""
+    need_real_containers()
+    place = tmp_path / "root"
+    lay_image(image_of(request.param), place)
+    try:
+        one = Root(place, RELEASES[request.param])
+        (place / "root/apt.sh").write_bytes(assembled("apt.sh"))
+        (place / "busybox").write_bytes(Path("/usr/bin/busybox").read_bytes())
+        (place / "busybox").chmod(0o755)
+        yield one
+    finally:
+        lift_image(place)
+
+
+@pytest.fixture
+def folder() -> Iterator[Path]:
+    """A folder that all may go through, with a path short enough for a socket."""
+    with tempfile.TemporaryDirectory() as made:
+        Path(made).chmod(0o711)
+        yield Path(made)
