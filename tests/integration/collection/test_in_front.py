@@ -14,9 +14,8 @@ from nanny_ops.agent.client import ApiClient
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError, Unreachable
 from nanny_ops.protocol.intermediary import explain
-from tests.unit.collection.test_events import source
+from tests.support.event_source import load_source
 
-__all__ = ["source"]
 PAGE = b"<html><title>The portal</title></html>"
 HEADERS = {"content-type": "text/html", "location": "/portal?code=secret"}
 
@@ -44,6 +43,11 @@ def portal() -> Iterator[str]:
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}"
         server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def source() -> ModuleType:
+    return load_source()
 
 
 @pytest.mark.parametrize("status", [200, 302, 308, 403, 404, 413, 502])

@@ -1,7 +1,6 @@
 """Orders by playbooks, carried out by an agent; the events that tell of it reach the source of a rulebook once."""
 
 import asyncio
-import importlib.util
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -14,9 +13,8 @@ import pytest
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
-from tests.support.tree import ROOT
+from tests.support.event_source import load_source
 
-SOURCE = ROOT / "ansible/collections/ansible_collections/nanny/ops/extensions/eda/plugins/event_source/events.py"
 OPENSSL = {"name": "openssl", "version": "3.0.15-1", "old_version": "3.0.14-1", "action": "upgrade", "security": True}
 #: Programs of Ansible start slowly where all cores are busy.
 pytestmark = pytest.mark.timeout(300)
@@ -151,11 +149,7 @@ def wait_for_end(admin: httpx.Client, worker: Worker) -> None:
 
 def heard(args: dict[str, Any], count: int) -> list[dict[str, Any]]:
     """Run the source as ansible-rulebook does until so many events came, then kill it; nothing more may come."""
-    spec = importlib.util.spec_from_file_location("nanny_events", SOURCE)
-    assert spec is not None
-    assert spec.loader is not None
-    source = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(source)
+    source = load_source()
 
     async def go() -> list[dict[str, Any]]:
         queue: asyncio.Queue[dict[str, Any]] = asyncio.Queue()

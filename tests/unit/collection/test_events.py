@@ -1,28 +1,12 @@
 """The source of events: lines become events, the position survives, and what is wrong is said at once."""
 
 import asyncio
-import importlib.util
 import json
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 import pytest
-
-from tests.support.tree import ROOT
-
-SOURCE = ROOT / "ansible/collections/ansible_collections/nanny/ops/extensions/eda/plugins/event_source/events.py"
-
-
-@pytest.fixture(scope="module")
-def source() -> ModuleType:
-    """The source as ansible-rulebook loads it: from its file."""
-    spec = importlib.util.spec_from_file_location("nanny_events", SOURCE)
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
 
 
 def test_lines_become_events(source: ModuleType) -> None:

@@ -13,9 +13,6 @@ from nanny_ops.agent import client
 from nanny_ops.cli.operator.support import trusted_ca
 from tests.fakes.strict_python import be_strict
 from tests.support.saved_file import SAVES
-from tests.unit.collection.test_events import source
-
-__all__ = ["source"]
 
 
 @pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "utf-16", "utf-16-be"])

@@ -5,7 +5,7 @@ import asyncio
 import contextlib
 import json
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -89,20 +89,6 @@ class _Handler(BaseHTTPRequestHandler):
 
     def log_message(self, *_values: Any) -> None:
         return None
-
-
-@pytest.fixture
-def server() -> Iterator[Server]:
-    made = Server()
-    thread = threading.Thread(target=made.serve_forever, kwargs={"poll_interval": 0.01})
-    thread.start()
-    made.answers["/health"] = lambda _body: (200, {"status": "healthy"})
-    made.answers["/api/agent/agent-1"] = lambda _body: (200, STATUS)
-    yield made
-    made.hang.set()
-    made.shutdown()
-    thread.join()
-    made.server_close()
 
 
 class Machine:

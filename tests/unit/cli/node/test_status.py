@@ -14,9 +14,6 @@ from nanny_ops.cli.node.status import proxmox_state
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.clock import now
 from tests.unit.cli.node.test_main import Machine, Server, status
-from tests.unit.cli.node.test_main import server as make_server
-
-server = make_server
 
 
 @pytest.fixture
