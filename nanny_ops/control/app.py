@@ -6,7 +6,6 @@ import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import datetime
-from itertools import chain
 from pathlib import Path
 
 import structlog
@@ -21,10 +20,9 @@ from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.events.bus import Bus
-from nanny_ops.control.http import ROUTERS, openapi, problem, sub_path
+from nanny_ops.control.http import openapi, problem, sub_path
 from nanny_ops.control.http.address import VERSION_PREFIX
 from nanny_ops.control.http.middleware import Gate
-from nanny_ops.control.http.router_loader import RouterLoader
 from nanny_ops.control.http.state import State
 from nanny_ops.control.http.streams import Streams
 from nanny_ops.control.investigations.action import Approvals
@@ -47,12 +45,6 @@ from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.protocol.clock import micros, now
 
 log = structlog.get_logger()
-#: Every module with a router, and the path sections that it serves.
-SECTIONS = {
-    **{f"nanny_ops.control.{name}": sections for name, sections in ROUTERS.items()},
-    "nanny_ops.control.console.router": ("/console", "/device"),
-    "nanny_ops.control.legacy.api": ("/api/files", "/api/patches", "/api/reboot", "/api/scripts"),
-}
 
 
 def make_keyring(settings: Settings) -> Keyring:
@@ -118,8 +110,10 @@ def _make_investigator(
 
 def create_app(settings: Settings) -> FastAPI:
     """Return the control plane as an ASGI app. Raises SettingsError."""
+    from nanny_ops.control import routes  # takes seconds, which commands that only open the database do without
+
     prefix = sub_path.prefix_of(settings)
-    sub_path.check(prefix, [VERSION_PREFIX, "/openapi.json", *chain.from_iterable(SECTIONS.values())])
+    sub_path.check(prefix, [VERSION_PREFIX, "/openapi.json", *routes.PATHS])
     state = make_state(settings)
     runner = PlaybookRunner(state.database, state.folders, state.catalogue, settings, state.bus, counts=state.counts)
     notifier = Notifier(state.database, state.bus, lambda: state.clock())
@@ -168,10 +162,11 @@ def create_app(settings: Settings) -> FastAPI:
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.state.control = state
-    app.state.routers = routers = RouterLoader(app, SECTIONS)
-    problem.install(app, ())
+    # The apps of a process share their routes: include_router would prepare them again for each app, for seconds.
+    app.routes.extend(routes.router.routes)
+    problem.install(app, routes.ROUTERS)
     openapi.install(app)
-    app.add_middleware(Gate, state=state, direct=routers.direct, load=routers.load)
+    app.add_middleware(Gate, state=state)
     if prefix:
         app.add_middleware(sub_path.SubPath, prefix=prefix)
     return app

@@ -8,7 +8,7 @@ from fastapi.routing import APIRoute
 
 from nanny_ops.cli.operator.support.short_id import LISTS
 from nanny_ops.control.http.problem import FLAT
-from tests.support.routers import ROUTERS
+from nanny_ops.control.routes import ROUTERS
 from tools import api_reference
 
 VERBS = re.compile(

@@ -13,9 +13,9 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page
 
-from nanny_ops.control.console.router import router
 from tests.integration.control.conftest import PASSWORD
 from tests.support.browser import PATIENCE, chromium
+from tests.support.routers import CONSOLE_ROUTES
 from tests.support.tiers import is_full
 
 __all__ = ["chromium"]
@@ -30,7 +30,7 @@ LAYOUT_RULES = [
 ]  # fmt: skip
 NO_PAGE = r"\.(csv|json)$|/(live|static/.*|sign-in|{path:path})$"
 #: Addresses of pages, and those that :func:`check_page` has seen in this process.
-PAGES = [route for route in router.routes if "GET" in route.methods and not re.search(NO_PAGE, route.path)]
+PAGES = [route for route in CONSOLE_ROUTES if "GET" in route.methods and not re.search(NO_PAGE, route.path)]
 CHECKED: set[str] = set()
 
 

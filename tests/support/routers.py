@@ -1,7 +1,8 @@
-"""Every router of the control plane."""
+"""Every HTTP route of the control plane."""
 
-from importlib import import_module
+from fastapi.routing import APIRoute
 
-from nanny_ops.control.app import SECTIONS
+from nanny_ops.control.routes import ROUTERS
 
-ROUTERS = tuple(import_module(name).router for name in SECTIONS)
+ROUTES = [route for router in ROUTERS for route in router.routes if isinstance(route, APIRoute)]
+CONSOLE_ROUTES = [route for route in ROUTES if route.path.startswith(("/console", "/device"))]

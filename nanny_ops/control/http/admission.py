@@ -8,10 +8,11 @@ from typing import Any
 
 from fastapi import Request, Response
 from fastapi.routing import APIRoute
+from starlette.datastructures import MutableHeaders
 
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.body_limit import SIGN_IN, BodyLimit, limit_of
-from nanny_ops.control.http.request_body import read_of, replay
+from nanny_ops.control.http.request_body import check_json, read_of, replay
 from nanny_ops.control.http.state import authenticate, only_agent, only_person, state_of
 from nanny_ops.errors import TooLarge, Unauthorized
 
@@ -27,6 +28,23 @@ class Route(APIRoute):
 
         async def handle(request: Request) -> Response:
             return await endpoint(await admitted(request, self.path))
+
+        return handle
+
+
+class AnyTypeRoute(APIRoute):
+    """A route that parses an admitted body as JSON whatever the Content-Type says, as released clients expect."""
+
+    def get_route_handler(self) -> Handler:
+        """Return FastAPI's handler behind the admission."""
+        endpoint = super().get_route_handler()
+
+        async def handle(request: Request) -> Response:
+            request = await admitted(request, self.path)
+            if self.body_field is not None:
+                check_json(await request.body())
+                MutableHeaders(scope=request.scope)["content-type"] = "application/json"
+            return await endpoint(request)
 
         return handle
 

@@ -6,7 +6,7 @@ Plain ASGI: a wrapped request object per call would cost more than the rest of t
 import os
 import random
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection
 
 from prometheus_client import Counter
 from starlette.datastructures import Headers
@@ -14,9 +14,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from nanny_ops.control.agents.api.metrics import ingest_metrics
 from nanny_ops.control.http.address import API_VERSION, canonical
 from nanny_ops.control.http.problem import is_flat, render
-from nanny_ops.control.http.router_loader import Direct
 from nanny_ops.control.http.state import State
 from nanny_ops.errors import NannyError, Unavailable
 
@@ -39,20 +39,12 @@ CORS_PREFLIGHT = {
 
 
 class Gate:
-    """Wraps the app. ``direct`` holds the endpoints of hot paths by method and path; ``load`` adds a path's routes."""
+    """Wraps the app."""
 
-    def __init__(
-        self,
-        app: ASGIApp,
-        state: State,
-        direct: Mapping[tuple[str, str], Direct],
-        load: Callable[[str], None] = lambda _path: None,
-    ) -> None:
+    def __init__(self, app: ASGIApp, state: State) -> None:
         """Pass requests to ``app`` while ``state`` is ready."""
         self._app = app
         self._state = state
-        self._direct = direct
-        self._load = load
         self._origins = state.settings.origins
         self._answered: dict[tuple[str, int], Counter] = {}
 
@@ -61,10 +53,6 @@ class Gate:
         if "path" in scope:
             scope.setdefault("state", {})["sent_path"] = scope["path"]
             scope["path"] = canonical(scope["path"])
-            self._load(scope["path"])
-        if scope["type"] == "websocket" and (serve := self._direct.get(("WEBSOCKET", scope["path"]))) is not None:
-            await serve(self._state, scope, receive, send)
-            return
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
@@ -76,8 +64,8 @@ class Gate:
         elif self._state.phase != "ready" and scope["path"] not in OPEN_WHILE_STARTING:
             error = Unavailable(f"The control plane is {self._state.phase}.")
             await render(Request(scope, receive), error)(scope, receive, call.send)
-        elif (direct := self._direct.get((scope["method"], scope["path"]))) is not None:
-            await self._call(direct, scope, receive, call.send)
+        elif (scope["method"], scope["path"]) == ("POST", "/api/agent"):
+            await self._ingest(Request(scope, receive), call.send)
         else:
             await self._app(scope, receive, call.send)
 
@@ -90,11 +78,13 @@ class Gate:
         if seconds is not None:
             self._state.counts.seconds.observe(seconds)
 
-    async def _call(self, direct: Direct, scope: Scope, receive: Receive, send: Send) -> None:
+    async def _ingest(self, request: Request, send: Send) -> None:
+        """Call the route of metrics directly: FastAPI's routing would cost more than storing the reading."""
         try:
-            await direct(self._state, scope, receive, send)
+            response = await ingest_metrics(request, self._state)
         except NannyError as error:
-            await render(Request(scope, receive), error)(scope, receive, send)
+            response = render(request, error)
+        await response(request.scope, request.receive, send)
 
 
 class _Call:

@@ -135,12 +135,12 @@ def replay(body: bytes, receive: Receive) -> Receive:
     return again
 
 
-def validated(adapter: TypeAdapter[T], raw: bytes) -> T:
-    """Return the record of a JSON body. Raises BadRequest, or ValidationFailed that names the field."""
+def check_json(raw: bytes) -> None:
+    """Raise BadRequest for a body that is empty or not JSON in UTF-8, or that has a lone surrogate."""
     try:
-        return adapter.validate_json(raw)
-    except ValidationError as error:
-        raise from_error(error) from None
+        from_json(raw)
+    except ValueError:
+        raise BadRequest("The body is not valid JSON.") from None
 
 
 def refuse_actions(raw: bytes) -> None:

@@ -4,7 +4,7 @@ from fastapi import Request
 from fastapi.responses import RedirectResponse
 
 from nanny_ops.control.http.browser import HOME_PAGE
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.errors import NotFound
 
 router = Router()

@@ -17,6 +17,8 @@ from pydantic_core import from_json
 from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents import metrics as agent_metrics
 from nanny_ops.control.agents.agent_service import health
+from nanny_ops.control.agents.api.agent import revoke_agent
+from nanny_ops.control.agents.api.enrollment import enroll_agent
 from nanny_ops.control.agents.enrollment import REFRESH_DAYS
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -174,8 +176,6 @@ async def _list(request: Request, _body: Json, _take: Take) -> Json:
 
 
 async def _revoke(request: Request, body: Json, _take: Take) -> Json:
-    from nanny_ops.control.agents.api.agent import revoke_agent  # routers load at their first use
-
     await revoke_agent(_agent_id(body), await person(request), state_of(request))
     return {"success": True, "message": "agent revoked"}
 
@@ -203,8 +203,6 @@ ACTIONS: dict[str, Callable[[Request, Json, Take], Awaitable[Json]]] = {
 
 
 async def _command(request: Request, body: Any) -> Any:
-    from nanny_ops.control.agents.api.enrollment import enroll_agent  # routers load at their first use
-
     return await enroll_agent(body, request, state_of(request), peer_of(request))
 
 

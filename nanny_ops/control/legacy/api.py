@@ -10,7 +10,7 @@ from fastapi import Request, Response
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsAnyone, Control, outputs_of
 from nanny_ops.control.legacy import order as legacy_order
 from nanny_ops.control.legacy import reboot as legacy_reboot

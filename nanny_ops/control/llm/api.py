@@ -5,7 +5,7 @@ from typing import Annotated
 from pydantic import BaseModel, Field, StrictBool
 
 from nanny_ops.control.http.access import AsUser
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import Control
 from nanny_ops.control.llm import cache as llm_cache
 from nanny_ops.protocol.llm_cache import CacheChanged, CacheCleared, CacheStats, ModelConfig

@@ -4,7 +4,7 @@ from typing import Any
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.notifications import message, outbox, sender
 from nanny_ops.control.notifications import store as notification_store

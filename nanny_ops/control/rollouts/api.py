@@ -11,7 +11,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.fleet.api.exposition import TEXT
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import KEY_LENGTH

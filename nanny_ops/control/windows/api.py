@@ -7,7 +7,7 @@ from fastapi import Body, Path, Query, Response
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.support.computation import compute
 from nanny_ops.control.windows import calendar as window_calendar

@@ -12,12 +12,11 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.assistant.registry import TOOLS
-from nanny_ops.control.console.router import router as console
 from nanny_ops.protocol import signature
 from nanny_ops.protocol.clock import now, stamp
 from tests.fakes.release import archive
 from tests.integration.control.rights_site import DRY, OURS, PLAYBOOK, PRINTED, TEAM, Site
-from tests.support.routers import ROUTERS
+from tests.support import routers
 from tests.support.served_app import close_code, receive, serve_app
 
 ROOT = {"root"}
@@ -78,9 +77,7 @@ NOUNS = {
     "/orders/{order_id}(?=/result)": "restarts",
     "/(drains|agent-schedule)/|/patches/{operation_id}(?=/result)": "operations",
 }
-ROUTES = sorted(
-    {(method, route.path) for router in (*ROUTERS, console) for route in router.routes for method in route.methods}
-)
+ROUTES = sorted({(method, route.path) for route in routers.ROUTES for method in route.methods})
 #: Requests about what the team does not have (a signed order, a drain, a proposal): those who may get 404.
 WITHOUT_OBJECT = "/agent-schedule/|/drains/|/actions/"
 GUEST = {"vmid": 9, "name": "g", "status": "running", "node": OURS}

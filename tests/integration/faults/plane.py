@@ -193,7 +193,7 @@ def _around(state: State) -> ASGIApp:
     """Return the app on this state; its routes, which hold nothing, are built once for all plays."""
     app = _routes()
     app.state.control = state
-    gate = Middleware(Gate, state=state, direct=app.state.routers.direct, load=app.state.routers.load)
+    gate = Middleware(Gate, state=state)
     app.user_middleware, app.middleware_stack = [gate], None
     return app
 

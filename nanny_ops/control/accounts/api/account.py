@@ -14,7 +14,7 @@ from nanny_ops.control.accounts.store.user_store import User as Row
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.support.limit import LOGIN
 from nanny_ops.errors import Forbidden, NotFound

@@ -9,7 +9,7 @@ from fastapi.responses import StreamingResponse
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.protocol.audit import AuditEntry
 from nanny_ops.protocol.clock import micros, parse_stamp

@@ -17,7 +17,7 @@ from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
 from nanny_ops.control.http.admission import Handler, Route
 from nanny_ops.control.http.limit import admit
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.start_page import prefers_html
 from nanny_ops.control.http.state import Control, Peer, set_caller, state_of
 from nanny_ops.control.settings import is_loopback, origin_of
@@ -122,10 +122,10 @@ class _NavigatedRoute(Route):
 
 
 # A client that is generated from the OpenAPI document has no use for these.
-_navigated = APIRouter(prefix=router.prefix, route_class=_NavigatedRoute, include_in_schema=False)
+navigated = APIRouter(prefix=router.prefix, route_class=_NavigatedRoute, include_in_schema=False)
 
 
-@_navigated.get("/login", dependencies=[LIMITED_BY_ADDRESS])
+@navigated.get("/login", dependencies=[LIMITED_BY_ADDRESS])
 async def start_single_sign_on(
     request: Request, control: Control, target: Annotated[str, Query(alias="next", max_length=2000)] = ""
 ) -> RedirectResponse:
@@ -142,7 +142,7 @@ async def start_single_sign_on(
     return RedirectResponse(url, 302)
 
 
-@_navigated.get("/callback", dependencies=[Depends(_count_attempt)])
+@navigated.get("/callback", dependencies=[Depends(_count_attempt)])
 async def finish_single_sign_on(
     request: Request,
     control: Control,
@@ -179,9 +179,6 @@ async def finish_single_sign_on(
         return RedirectResponse(attempt.target, 302)
     del tokens["refresh_token"]  # it would stay valid in the browser's history for weeks
     return _with_fragment(attempt.target or browser.HOME_PAGE, tokens)
-
-
-router.routes.extend(_navigated.routes)
 
 
 def _provider_error(code: str, description: str, *, is_own: bool) -> str:

@@ -12,7 +12,7 @@ from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import count_request
 from nanny_ops.control.http.limit import add_quota_headers, admit
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import (
     AsPerson,
     AsSession,

@@ -10,7 +10,7 @@ from nanny_ops.control.events.fleet_events import KINDS, TOPIC, subject
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import check_choice
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, Peer, is_still_authorized
 from nanny_ops.control.http.streams import SHARED_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.orders.api.realtime import STREAM, position_of

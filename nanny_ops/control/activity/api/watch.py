@@ -23,7 +23,7 @@ from nanny_ops.control.activity.watch import PAST_END, Noun, Reader
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.log_response import LogResponse
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, Control, Peer, State, outputs_of, person
 from nanny_ops.control.http.streams import HEADERS, PING, SHARED_LIFETIME, Stream, StreamResponse, greeting
 from nanny_ops.control.orders.api.realtime import STREAM, position_of

@@ -10,7 +10,7 @@ from pydantic import BaseModel
 from nanny_ops import __version__
 from nanny_ops.control.admin.dependency import Checker, DependencyReport, check_database, storage_problem
 from nanny_ops.control.http import browser
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import Control, State, person
 from nanny_ops.errors import Unavailable
 from nanny_ops.protocol.clock import stamp

@@ -11,7 +11,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsAnyone, AsPerson, Control, State
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of

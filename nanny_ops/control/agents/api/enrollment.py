@@ -7,7 +7,7 @@ from fastapi import Body, Query, Request
 from nanny_ops.control.agents import enrollment
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, AsSession, Control, Peer, bearer, person, set_caller
 from nanny_ops.control.support.limit import DEVICE_DECIDE, DEVICE_START
 from nanny_ops.protocol.enrollment import (

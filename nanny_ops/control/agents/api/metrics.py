@@ -6,7 +6,7 @@ from typing import Annotated, Any
 
 from fastapi import Query, Request, Response
 from pydantic import RootModel
-from starlette.types import Receive, Scope, Send
+from starlette.types import Scope
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import agent_service
@@ -17,9 +17,9 @@ from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.page import Listed
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record, read
-from nanny_ops.control.http.router_loader import Router
-from nanny_ops.control.http.state import AsPerson, Control, State, bearer, set_dialect
-from nanny_ops.errors import Forbidden, NotFound
+from nanny_ops.control.http.router import Router
+from nanny_ops.control.http.state import AsPerson, Control, State, bearer, only_agent, set_dialect
+from nanny_ops.errors import NotFound
 from nanny_ops.protocol.dialect import API_V1
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
 
@@ -55,7 +55,6 @@ class Reading(RootModel[dict[str, Any]]):
 
 
 ACCEPTED_BODY = b'{"success":true,"message":"Metrics ingested successfully"}'
-HEADERS = ((b"content-type", b"application/json"), (b"content-length", str(len(ACCEPTED_BODY)).encode()))
 REFUSALS: dict[int | str, dict[str, Any]] = {
     200: {"description": "Written", "model": Accepted},
     400: {"description": "The body is not JSON, or a field has a wrong value; details name it"},
@@ -76,43 +75,20 @@ async def ingest_metrics(request: Request, control: Control) -> Response:
 
     A body with an ``action`` comes from an older agent, and is answered in its format.
     """
-    raw = await read_body(request, REPORT, strangers=True)
+    length = request.headers.get("content-length")
+    if length is not None and int(length) <= SIGN_IN.size:  # anybody may send this much
+        raw = await read(request.receive, length, SIGN_IN)
+    else:
+        raw = await read_body(request, REPORT, strangers=True)
     if (action := control.legacy.read_action(raw)) is not None:
         return await control.legacy.answer_action(request, action, partial(_keep, control, request.scope))
-    await _ingest(control, request.headers.get("authorization"), raw, request.scope)
+    caller, _ = await control.sessions.resolve(bearer(request.headers.get("authorization")), control.clock())
+    request.state.principal = caller
+    agent = only_agent(caller)
+    await _keep(control, request.scope, agent, READING.parse(raw), raw)
+    if agent.dialect != API_V1:
+        await set_dialect(control, agent.id, API_V1)
     return Response(ACCEPTED_BODY, media_type="application/json")
-
-
-async def ingest_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
-    """Do the same as :func:`ingest_metrics` without FastAPI's routing, which costs more than the work itself."""
-    authorization = length = None
-    for name, value in scope["headers"]:
-        if name == b"authorization":
-            authorization = value.decode("latin-1")
-        elif name == b"content-length":
-            length = value
-    if length is not None and int(length) <= SIGN_IN.size:
-        raw = await read(receive, length, SIGN_IN)
-    else:
-        raw = await read_body(Request(scope, receive), REPORT, strangers=True)
-    if (action := control.legacy.read_action(raw)) is not None:
-        response = await control.legacy.answer_action(Request(scope, receive), action, partial(_keep, control, scope))
-        await response(scope, receive, send)
-        return
-    await _ingest(control, authorization, raw, scope)
-    await send({"type": "http.response.start", "status": 200, "headers": list(HEADERS)})
-    await send({"type": "http.response.body", "body": ACCEPTED_BODY})
-
-
-async def _ingest(control: State, authorization: str | None, raw: bytes, scope: Scope) -> None:
-    caller, _ = await control.sessions.resolve(bearer(authorization), control.clock())
-    scope["state"]["principal"] = caller
-    if not isinstance(caller, HostAgent):
-        raise Forbidden("This needs an agent's token; the given token belongs to a user.")
-    reading = READING.parse(raw)
-    await _keep(control, scope, caller, reading, raw)
-    if caller.dialect != API_V1:
-        await set_dialect(control, caller.id, API_V1)
 
 
 async def _keep(control: State, scope: Scope, caller: HostAgent, reading: SystemMetrics, raw: bytes) -> None:
@@ -153,6 +129,3 @@ async def get_latest_agent_metrics(agent_id: str, caller: AsPerson, control: Con
     if not found:
         raise NotFound("No readings of this agent are stored.")
     return Response(agent_metrics.to_response(found[0]), media_type="application/json")
-
-
-DIRECT = {("POST", "/api/agent"): ingest_directly}

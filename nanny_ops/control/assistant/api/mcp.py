@@ -9,7 +9,7 @@ from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.assistant.api.tool import Tools
 from nanny_ops.control.http import browser, request_body
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.errors import NotFound
 
 router = Router(include_in_schema=False)

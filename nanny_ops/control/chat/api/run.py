@@ -14,7 +14,7 @@ from nanny_ops.control.chat.store.run_store import Run, RunEvent
 from nanny_ops.control.chat.turn import Question
 from nanny_ops.control.http.access import INVALID_IS_400, AsAsker, AsUser, count_request
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import Control, State, reader
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.clock import from_micros, stamp

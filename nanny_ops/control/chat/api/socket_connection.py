@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import structlog
 from starlette.types import Send
+from starlette.websockets import WebSocketDisconnect, WebSocketDisconnected
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.chat.api import socket_frame as socket_frame_api
@@ -20,6 +21,8 @@ from nanny_ops.control.http.state import State, only_person
 from nanny_ops.errors import Internal, NannyError
 
 log = structlog.get_logger()
+#: How a connection ends while it is used: the client has gone, or a deadline has passed.
+GONE = (WebSocketDisconnect, WebSocketDisconnected, OSError)
 #: Items that may wait for a client before it is closed, and events that are read at once.
 BACKLOG, BATCH = 1000, 200
 TOO_SLOW = "The client reads too slowly; reconnect and resume."
@@ -153,7 +156,7 @@ class Connection:
         """Run work of this connection; its failure closes this connection only."""
         try:
             await work
-        except OSError:  # the client has gone, or close() has ended the wait for messages
+        except GONE:  # the client has gone, or close() has ended the wait for messages
             self.close(Close.GOING_AWAY, "")
         except NannyError as error:
             self.close(*socket_frame_api.close_reason(error))
@@ -163,7 +166,7 @@ class Connection:
             self.close(Close.INTERNAL_ERROR, Internal().message)
 
     async def put(self, text: str) -> None:
-        """Send a frame now. Raises OSError if the client has gone."""
+        """Send a frame now. Raises one of GONE if the client has gone."""
         await self.send({"type": "websocket.send", "text": text})
         self.stall = 0
         self.totals["total_messages_sent"] += 1

@@ -4,16 +4,16 @@ import asyncio
 import contextlib
 from base64 import urlsafe_b64decode
 
-from fastapi import Request
+from fastapi import Request, WebSocket
 from pydantic import BaseModel
 from starlette.requests import HTTPConnection
-from starlette.types import Receive, Scope, Send
+from starlette.types import Receive, Scope
 
 from nanny_ops.control.accounts import audit, tickets
 from nanny_ops.control.accounts.principal import TEAM_HEADER
 from nanny_ops.control.chat import chat_run
 from nanny_ops.control.chat.api import socket_frame as socket_frame_api
-from nanny_ops.control.chat.api.socket_connection import Connection, identify
+from nanny_ops.control.chat.api.socket_connection import GONE, Connection, identify
 from nanny_ops.control.chat.api.socket_frame import Close
 from nanny_ops.control.chat.api.socket_hub import Hub
 from nanny_ops.control.chat.api.socket_message import Inbox
@@ -22,7 +22,7 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import AsUser
 from nanny_ops.control.http.address import API_VERSION
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import State, bearer
 from nanny_ops.control.settings import is_loopback
 from nanny_ops.errors import BadRequest, Forbidden, TokenInvalid, TokenMissing, Unavailable
@@ -75,19 +75,18 @@ def hub_of(scope: Scope) -> Hub:
     return hub
 
 
-async def serve_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
+@router.websocket("/ws")
+async def serve_websocket(socket: WebSocket) -> None:
     """Serve one connection. It is accepted before any check, since a refused handshake carries no close code."""
-    hub = hub_of(scope)
-    await receive()
-    headers = [(b"x-api-version", API_VERSION.encode())]
-    await send({"type": "websocket.accept", "subprotocol": _subprotocol(scope) or None, "headers": headers})
-    connection = Connection(control, send, "", "", hub.totals)
-    connection.send_at_once = scope.get("extensions", {}).get(socket_frame_api.SEND_NOW, {}).get("send")
+    hub = hub_of(socket.scope)
+    await socket.accept(_subprotocol(socket.scope) or None, [(b"x-api-version", API_VERSION.encode())])
+    connection = Connection(socket.app.state.control, socket.send, "", "", hub.totals)
+    connection.send_at_once = socket.scope.get("extensions", {}).get(socket_frame_api.SEND_NOW, {}).get("send")
     inbox = Inbox(connection)
     try:
-        await connection.guard(_open(hub, inbox, HTTPConnection(scope)))
+        await connection.guard(_open(hub, inbox, socket))
         if connection.closing is None:
-            await connection.guard(_listen(inbox, receive))
+            await connection.guard(_listen(inbox, socket.receive))
         else:
             hub.totals["connection_failures"] += 1
     finally:
@@ -95,10 +94,10 @@ async def serve_directly(control: State, scope: Scope, receive: Receive, send: S
     await inbox.finish()
     await connection.drain(CLOSE_WAIT)
     code, reason = connection.closing or (Close.GOING_AWAY, "")
-    with contextlib.suppress(OSError):  # the client has gone, or reads nothing
+    with contextlib.suppress(*GONE):  # the client has gone, or reads nothing
         async with asyncio.timeout(CLOSE_WAIT):
             reason = reason.encode(errors="replace")[:REASON_CAP].decode(errors="ignore")
-            await send({"type": "websocket.close", "code": int(code), "reason": reason})
+            await socket.close(int(code), reason)
 
 
 async def _open(hub: Hub, inbox: Inbox, request: HTTPConnection) -> None:
@@ -174,7 +173,3 @@ async def _read_token(control: State, request: HTTPConnection) -> str:
 
 def _subprotocol(scope: Scope) -> str:
     return next((name for name in scope.get("subprotocols", ()) if name.startswith(SUBPROTOCOL)), "")
-
-
-#: Without the framework's layers, which would stay in memory for each open connection.
-DIRECT = {("WEBSOCKET", "/ws"): serve_directly}

@@ -9,7 +9,7 @@ from nanny_ops.control.documents import generation
 from nanny_ops.control.documents.store import generation_store
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import Control, outputs_of
 from nanny_ops.protocol.generation import ContentRequest, GeneratedContent, GenerationJob, GenerationStarted, LogRequest
 

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 from nanny_ops.control.documents import reference as document_reference
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import Control
 from nanny_ops.protocol.reference import Reference, ReferenceChange, ReferenceList, ReferenceRequest
 

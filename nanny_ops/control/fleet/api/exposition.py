@@ -7,7 +7,7 @@ from prometheus_client import CONTENT_TYPE_LATEST
 
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.exposition import exposition
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.store.breaker_store import open_nodes
 

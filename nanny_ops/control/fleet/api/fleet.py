@@ -12,7 +12,7 @@ from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.http.page import IdPrefix, Listed, Page, Paging
 from nanny_ops.control.http.problem import check_choice
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.protocol import fleet as wire
 from nanny_ops.protocol.operation import parse_vmid

@@ -7,7 +7,7 @@ from fastapi import Query
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.api.metrics import Instant
 from nanny_ops.control.fleet import fleet, history
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.protocol.fleet import UsageHistory
 

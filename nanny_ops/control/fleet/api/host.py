@@ -7,7 +7,7 @@ from pydantic_core import to_json
 
 from nanny_ops.control.fleet import host
 from nanny_ops.control.http.page import Listed
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.protocol.host import DEFAULT_LIMIT, MAX_LIMIT, HostRow
 

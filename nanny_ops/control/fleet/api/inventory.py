@@ -10,7 +10,7 @@ from nanny_ops.control.http import body_limit
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, Control
 from nanny_ops.control.support.computation import compute
 from nanny_ops.protocol.inventory import InventoryAnswer, InventoryReport

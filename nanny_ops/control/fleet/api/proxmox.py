@@ -11,7 +11,7 @@ from nanny_ops.control.fleet import proxmox
 from nanny_ops.control.http.limit import add_quota_headers, refusal
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, Control, State
 from nanny_ops.protocol.metrics import Accepted
 from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport

@@ -8,7 +8,7 @@ from fastapi import Query
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import parse_vmid

@@ -13,7 +13,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import FLAT, from_error
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsAnyone, AsPerson, Control
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts

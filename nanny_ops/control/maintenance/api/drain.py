@@ -1,6 +1,6 @@
 """Results of drain orders; users see these orders below ``/api/orders``."""
 
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders.api.order import Route, add_routes
 
 router = Router(prefix="/api/drains", tags=["maintenance"])

@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 from fastapi import Query
 
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, Control, State
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.capacity import bounds_of

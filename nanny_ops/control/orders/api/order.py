@@ -16,7 +16,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import Listed, Page, Paging
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, Control, State
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store

@@ -11,7 +11,7 @@ from fastapi import Header, Query, Response
 from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, Control, outputs_of
 from nanny_ops.control.orders import output
 from nanny_ops.control.orders.store.output_store import Outputs, Stream

@@ -4,29 +4,28 @@ import re
 from typing import Annotated, Any
 
 from fastapi import Header, Request, Response
-from pydantic import TypeAdapter
-from starlette.types import Receive, Scope, Send
+from pydantic import WithJsonSchema
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import duplicate as duplicate_service
-from nanny_ops.control.http.body_limit import REPORT
+from nanny_ops.control.http.admission import AnyTypeRoute
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.request_body import read_of, validated
-from nanny_ops.control.http.router_loader import Router
-from nanny_ops.control.http.state import AsAgent, Control, Peer, State, host_agent, peer_of, session
+from nanny_ops.control.http.router import Router
+from nanny_ops.control.http.state import AsAgent, Control, Peer, State, session
 from nanny_ops.control.http.streams import UNBOUND_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.orders import replay
 from nanny_ops.control.support.limit import Quota
 from nanny_ops.errors import Forbidden, NotFound, RateLimited, UnknownChannel
 from nanny_ops.protocol.realtime import CHANNELS, Gap, Subscribe
 
-router = Router(prefix="/api/realtime", tags=["realtime"], responses=FLAT)
+router = Router(prefix="/api/realtime", tags=["realtime"], responses=FLAT, route_class=AnyTypeRoute)
 #: The format of the event ids that the server sends.
 SEQUENCE = re.compile(r"[0-9]{1,18}")
 #: Maximum open streams without a subscription per address.
 UNBOUND_PER_PEER = 100
-SUBSCRIBE = TypeAdapter(Subscribe)
+#: A longer id is not refused, but ignored like any other that the server did not send.
+EventId = Annotated[str, WithJsonSchema({"type": "string", "maxLength": 32})]
 STREAM: dict[int | str, dict[str, Any]] = {
     200: {
         "content": {"text/event-stream": {"schema": {"type": "string"}}},
@@ -40,24 +39,12 @@ async def open_realtime_stream(
     request: Request,
     control: Control,
     peer: Peer,
-    last_event_id: Annotated[str | None, Header(max_length=32)] = None,
+    last_event_id: Annotated[EventId | None, Header()] = None,
 ) -> StreamResponse:
     """Open a stream; its first event ``connect`` carries the clientId to subscribe with.
 
     A token may be sent, and then binds the stream to its holder.
     """
-    return await _open(request, control, peer, last_event_id)
-
-
-async def open_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
-    """Do the same as :func:`open_realtime_stream` without the router's stack frames, which would stay in memory."""
-    request = Request(scope)
-    response = await _open(request, control, peer_of(request), request.headers.get("last-event-id"))
-    del request
-    await response(scope, receive, send)
-
-
-async def _open(request: Request, control: State, peer: str, last_event_id: str | None) -> StreamResponse:
     caller = (await session(request))[0] if "authorization" in request.headers else None
     owner = caller.id if caller is not None else None
     if owner is None and control.streams.unbound(peer) >= UNBOUND_PER_PEER:
@@ -89,20 +76,6 @@ def position_of(last_event_id: str | None) -> int | None:
 )
 async def subscribe_realtime(body: Subscribe, agent: AsAgent, control: Control) -> Response:
     """Bind a stream to the agent and to channels; missed events are sent first."""
-    await _subscribe(body, agent, control)
-    return Response(status_code=204)
-
-
-async def subscribe_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
-    """Do the same as :func:`subscribe_realtime` without FastAPI, for a fleet that connects at once."""
-    request = Request(scope, receive)
-    agent = await host_agent(request)
-    await _subscribe(validated(SUBSCRIBE, await read_of(request, REPORT)), agent, control)
-    await send({"type": "http.response.start", "status": 204, "headers": []})
-    await send({"type": "http.response.body", "body": b""})
-
-
-async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
     unknown = [channel for channel in body.subscriptions if channel not in CHANNELS]
     if unknown:
         raise UnknownChannel(f"There is no channel '{unknown[0]}'; channels are {', '.join(CHANNELS)}.")
@@ -123,6 +96,7 @@ async def _subscribe(body: Subscribe, agent: HostAgent, control: State) -> None:
     control.streams.go_live(stream, frames, missed.upto)
     if replaced:
         await _record_replacement(control, agent, replaced[0].process, stream.process)
+    return Response(status_code=204)
 
 
 def _after(gap: Gap, frames: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
@@ -135,6 +109,3 @@ async def _record_replacement(control: State, agent: HostAgent, old: str, new: s
     now = control.clock()
     if reason := control.replacements.note(agent.id, now, old, new):
         await control.database.write(lambda tx: duplicate_service.flag(tx, agent.id, reason, now))
-
-
-DIRECT = {("GET", "/api/realtime"): open_directly, ("POST", "/api/realtime"): subscribe_directly}

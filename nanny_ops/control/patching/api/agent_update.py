@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders.api.order import Route, add_routes
 from nanny_ops.protocol.update import Update
 

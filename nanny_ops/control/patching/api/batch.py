@@ -8,7 +8,7 @@ from fastapi import Body, Header, Response
 
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.api.order import KEY_LENGTH

@@ -7,7 +7,7 @@ from typing import Annotated, Any, ClassVar
 from fastapi import Body, Query, Response
 
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.store import hold_store

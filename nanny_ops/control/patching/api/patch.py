@@ -3,19 +3,12 @@
 from typing import TYPE_CHECKING, Annotated, Any, cast
 
 from fastapi import Body, Query, Response
-from fastapi import Request as HttpRequest
-from pydantic import TypeAdapter
-from starlette.types import Receive, Scope, Send
 
-from nanny_ops.control.http.admission import read_body
-from nanny_ops.control.http.body_limit import PATCH
+from nanny_ops.control.http.admission import AnyTypeRoute
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.request_body import validated
-from nanny_ops.control.http.router_loader import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.http.state import person as authenticate
+from nanny_ops.control.http.router import Router
+from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import (
-    KEY_LENGTH,
     Filters,
     Key,
     Route,
@@ -25,11 +18,10 @@ from nanny_ops.control.orders.api.order import (
     strict,
 )
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import Mode, PatchOperation, PatchRequest
 
-router = Router(prefix="/api/patches", tags=["patches"])
+router = Router(prefix="/api/patches", tags=["patches"], route_class=AnyTypeRoute)
 EXAMPLES: dict[str, Any] = {
     "dry run in a container": {"value": {"agent_id": "agent-123", "mode": "dry-run", "lxc_id": "lxc-100"}},
     "apply on the host": {"value": {"agent_id": "agent-123", "mode": "apply", "exclude": ["postgresql-16"]}},
@@ -54,7 +46,6 @@ if TYPE_CHECKING:
     Request = PatchRequest
 else:
     Request = strict(PatchRequest)
-REQUEST, PATCH_OPERATION = TypeAdapter(Request), TypeAdapter(PatchOperation)
 
 
 @router.post("", status_code=201, responses=CREATE_RESPONSES)
@@ -70,25 +61,6 @@ async def create_patch(
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/patches/{order.id}"
     return patch_kind.to_response(order)
-
-
-async def place_directly(control: State, scope: Scope, receive: Receive, send: Send) -> None:
-    """Do the same as :func:`create_patch` without FastAPI: less CPU time, and it accepts JSON of any Content-Type."""
-    request = HttpRequest(scope, receive)
-    person = await authenticate(request)
-    key = request.headers.get("idempotency-key", "")
-    if len(key) > KEY_LENGTH:
-        raise ValidationFailed(f"Idempotency-Key: It may have {KEY_LENGTH} characters.", field="Idempotency-Key")
-    body = validated(REQUEST, await read_body(request, PATCH))
-    order, new = await place_order(control, person, "patch", body, key)
-    response = PATCH_OPERATION.dump_json(patch_kind.to_response(order))
-    headers = (
-        (b"content-type", b"application/json"),
-        (b"content-length", str(len(response)).encode()),
-        (b"location", f"/api/patches/{order.id}".encode()),
-    )
-    await send({"type": "http.response.start", "status": 201 if new else 200, "headers": list(headers)})
-    await send({"type": "http.response.body", "body": response})
 
 
 @router.get("")
@@ -125,6 +97,3 @@ async def release_patch(operation_id: str, person: AsPerson, control: Control) -
     """
     order = await control.database.write(lambda tx: patch_kind.release(tx, person, operation_id, control.clock()))
     return patch_kind.to_response(order)
-
-
-DIRECT = {("POST", "/api/patches"): place_directly}

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 from fastapi import Body, Response
 
 from nanny_ops.control.http import agent_query
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import Route, add_routes, strict
 from nanny_ops.control.patching import prune

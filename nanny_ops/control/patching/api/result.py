@@ -15,7 +15,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.http.body_limit import LARGE_REPORT, REPORT
 from nanny_ops.control.http.problem import FLAT, from_validation
 from nanny_ops.control.http.request_body import check_values
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, Control, State, outputs_of
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder

@@ -6,7 +6,7 @@ from typing import Annotated, Any, ClassVar
 from fastapi import Body, Header, Query, Response
 
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import KEY_LENGTH
 from nanny_ops.control.playbooks import play_report

@@ -4,7 +4,7 @@ import asyncio
 from typing import Any
 
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.playbooks.catalogue import Entry, require_ansible
 from nanny_ops.errors import NotFound

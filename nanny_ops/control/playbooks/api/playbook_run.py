@@ -7,7 +7,7 @@ from typing import Annotated, Any, ClassVar, cast
 from fastapi import Body, Query, Response
 
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.orders import order_service, output
 from nanny_ops.control.orders.api.order import Key, cancel_order_as, list_orders

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 from fastapi import Body
 
 from nanny_ops.control.http.problem import FLAT
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, Control
 from nanny_ops.control.schedules import offline_schedule
 from nanny_ops.protocol.offline_schedule import PATH, OfflineScheduleRequest, OfflineStart, SignedSchedule

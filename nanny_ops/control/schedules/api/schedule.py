@@ -13,7 +13,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http import agent_query, state
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.patching import options
 from nanny_ops.control.schedules import calendar, schedule_service

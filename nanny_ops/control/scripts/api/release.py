@@ -15,7 +15,7 @@ from starlette.requests import ClientDisconnect
 
 from nanny_ops.control.accounts.principal import Principal
 from nanny_ops.control.http.page import Listed, Paging
-from nanny_ops.control.http.router_loader import Router
+from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAnyone, AsPerson, Control, State
 from nanny_ops.control.scripts import release as script_release
 from nanny_ops.control.scripts.api.signature import REFUSED, SIGNED, NewSignature

@@ -3,17 +3,16 @@
 import re
 
 import pytest
-from fastapi.routing import iter_route_contexts
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.console.router import router
+from tests.support.routers import CONSOLE_ROUTES
 from tests.unit.control.console_fixtures import csrf_of, submit
 
 PUBLIC = ("/console/sign-in", "/console/static")
 
 
 def addresses(method: str, value: str = "1") -> list[str]:
-    routes = [route for route in iter_route_contexts(router.routes) if method in route.methods]
+    routes = [route for route in CONSOLE_ROUTES if method in route.methods]
     assert routes
     return [re.sub(r"{.*?}", value, route.path) for route in routes if not route.path.startswith(PUBLIC)]
 

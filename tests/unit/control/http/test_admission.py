@@ -11,12 +11,12 @@ from typing import Any
 import httpx
 import pytest
 from fastapi import FastAPI
-from fastapi.routing import APIRoute
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.http.body_limit import DEFAULT, KIB, LIMITS, MESSAGES, MIB, SIGN_IN, limit_of
 from nanny_ops.protocol.release import ARCHIVE_CAP
+from tests.support.routers import ROUTES
 from tests.unit.control.scripts.test_release_archive import END, MANIFEST, entry
 
 JSON, FORM = "application/json", "application/x-www-form-urlencoded"
@@ -37,12 +37,9 @@ def viewer(app: FastAPI, now: datetime) -> dict[str, str]:
     return {"Authorization": f"Bearer {control.sessions.keyring.access_token(user.id, 'user', now)}"}
 
 
-def changes(app: FastAPI) -> Iterator[tuple[str, str]]:
+def changes() -> Iterator[tuple[str, str]]:
     """Yield the method and path of each route that may have a body."""
-    for router in app.state.routers.load_all():
-        for route in router.routes:
-            if isinstance(route, APIRoute):
-                yield from ((method, route.path) for method in route.methods or () if method != "GET")
+    yield from ((method, route.path) for route in ROUTES for method in route.methods or () if method != "GET")
 
 
 async def flood(app: FastAPI, method: str, path: str, headers: dict[str, str]) -> tuple[int, int]:
@@ -62,7 +59,7 @@ async def flood(app: FastAPI, method: str, path: str, headers: dict[str, str]) -
 
 @pytest.mark.parametrize("headers", [{"Content-Type": JSON}, {"Content-Type": FORM, "Cookie": "nanny_session=x"}])
 async def test_no_route_reads_more_from_a_stranger_than_a_sign_in(app: FastAPI, headers: dict[str, str]) -> None:
-    for method, path in changes(app):
+    for method, path in changes():
         status, taken = await flood(app, method, path, headers)
         is_page = not path.startswith(("/api", "/mcp"))
         assert status in ({413} if path in OPEN else {303} if is_page else {401, 403}), path
@@ -72,7 +69,7 @@ async def test_no_route_reads_more_from_a_stranger_than_a_sign_in(app: FastAPI, 
 async def test_a_viewer_is_read_only_up_to_the_limit_of_what_viewers_may_do(
     app: FastAPI, viewer: dict[str, str]
 ) -> None:
-    for method, path in changes(app):
+    for method, path in changes():
         status, taken = await flood(app, method, path, viewer | {"Content-Type": JSON})
         limit = limit_of(path, app.state.control.settings)
         if limit is None or limit.sender in {"operator", "agent"}:
@@ -82,7 +79,7 @@ async def test_a_viewer_is_read_only_up_to_the_limit_of_what_viewers_may_do(
 
 
 def test_each_limit_belongs_to_a_route(app: FastAPI) -> None:
-    assert {*LIMITS, *MESSAGES} <= {path for _, path in changes(app)}
+    assert {*LIMITS, *MESSAGES} <= {path for _, path in changes()}
 
 
 def _largest(schema: dict[str, Any], named: dict[str, Any]) -> int:
@@ -99,7 +96,7 @@ def _largest(schema: dict[str, Any], named: dict[str, Any]) -> int:
 
 def test_a_route_with_a_small_limit_takes_its_largest_valid_body(app: FastAPI) -> None:
     document = app.openapi()
-    for method, path in changes(app):
+    for method, path in changes():
         described = document["paths"].get(path, {}).get(method.lower(), {}).get("requestBody", {}).get("content", {})
         limit = limit_of(path, app.state.control.settings)
         if limit and limit.size < MIB and JSON in described:

@@ -13,8 +13,8 @@ from starlette.requests import Request
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.http import state
 from nanny_ops.control.http.problem import FLAT, check_choice, flat_addresses, from_validation, reads_flat
+from nanny_ops.control.routes import ROUTERS
 from nanny_ops.errors import BadRequest, UnknownAction, ValidationFailed
-from tests.support.routers import ROUTERS
 
 
 def request(path: str, **state: Any) -> Request:

@@ -10,9 +10,9 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.orders.api.order import PLACEABLE, strict
+from nanny_ops.control.routes import ROUTERS
 from nanny_ops.protocol.operation import AnyKind
 from nanny_ops.protocol.reboot import RebootRequest
-from tests.support.routers import ROUTERS
 from tests.unit.control.app_fixtures import Command
 from tests.unit.control.playbooks.test_runs import OK, end, place
 
