@@ -1,6 +1,7 @@
-"""The entries of the sidebar."""
+"""The entries of the sidebar, and addresses that several features link to."""
 
 from dataclasses import dataclass
+from urllib.parse import urlencode
 
 from nanny_ops.control.accounts.principal import Person, Role
 
@@ -47,3 +48,8 @@ ENTRIES = (
 def entries_for(person: Person) -> list[Entry]:
     """Return the entries that a person may open."""
     return [entry for entry in ENTRIES if person.teams_as(entry.role)]
+
+
+def node_url(node: str, cluster: str | None) -> str:
+    """Return the address that finds a node by its name."""
+    return "/console/nodes?" + urlencode({"name": node, "cluster": cluster or ""})

@@ -1,13 +1,28 @@
-"""Selections, policies and windows in the words of Proxmox VE."""
+"""Orders, selections, policies and windows in the words of Proxmox VE."""
 
 import re
 from calendar import day_name
 
-from nanny_ops.control.console.display import duration, plural
+from nanny_ops.control.console.display import duration, plural, words
+from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.window import WindowRequest
 
+#: Kinds of orders and modes of patches whose own word is no good label.
+ORDER_LABELS = {
+    "dry-run": "Dry run",
+    "update": "Agent update",
+    "prune": "Snapshot removal",
+    "restart": "Service restart",
+    "playbook": "Playbook run",
+}
+_DRAIN_LABELS = {
+    "check": "Node check",
+    "evacuate": "Node evacuation",
+    "start": "Start of guests",
+    "restore": "Return of guests",
+}
 PROTECTIONS = {
     "prefer-snapshot": "Snapshot if possible",
     "require-snapshot": "Snapshot required",
@@ -38,6 +53,29 @@ _POLICY = {
     **{f"protect {key}": label.lower() for key, label in PROTECTIONS.items()},
 }
 _CRON = re.compile(rf"(\d\d?) (\d\d?) \* \* (\*|(?:{'|'.join(DAYS)})(#[1-4])?(?:,(?:{'|'.join(DAYS)})(?(4)\4))*)")
+
+
+def order_label(order: Order) -> str:
+    """Return what an order is called, such as ``Dry run``."""
+    if order.kind == "drain":
+        return _DRAIN_LABELS[order.spec["action"]]
+    key = order.spec.get("mode", "") if order.kind == "patch" else order.kind
+    return ORDER_LABELS.get(key, words(order.kind).capitalize())
+
+
+def order_result(order: Order) -> str:
+    """Say what a completed patch or reboot has done; empty for other orders."""
+    count = (order.result or {}).get("package_count")
+    if order.status == "completed" and count is not None:
+        change = "to change" if order.spec.get("mode") == "dry-run" else "changed"
+        warning = " without a snapshot or backup" if why_unprotected(order) else ""
+        return f"{plural(count, 'package')} {change}{warning}"
+    return "It has rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""
+
+
+def why_unprotected(order: Order) -> str:
+    """Return why a patch ran without the snapshot or backup that was asked for; empty if it did not."""
+    return (order.result or {}).get("unprotected") or ""
 
 
 def noun(select: Select) -> str:

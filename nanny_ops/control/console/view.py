@@ -126,5 +126,5 @@ TEMPLATES.filters.update(
     size=units.size,
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, navigation=navigation.entries_for, version=__version__)
-TEMPLATES.globals["terms"] = console_terms
+TEMPLATES.globals.update(node_url=navigation.node_url, terms=console_terms)
 TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

@@ -1,14 +1,32 @@
 """What has happened in the fleet."""
 
+from typing import Any
+
 from fastapi import Response
 
 from nanny_ops.control.activity.api import event as event_api
-from nanny_ops.control.console import mention
+from nanny_ops.control.activity.order_history import NamedOrder
+from nanny_ops.control.console import display, mention, terms
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.events.fleet_events import KINDS
 from nanny_ops.control.http.page import Paging
 
 router = make_router()
+#: The section of the console for each kind of object that has a page.
+PAGES = {
+    "lxc": "guests",
+    "qemu": "guests",
+    "batch": "batches",
+    "rollout": "rollouts",
+    "schedule": "schedules",
+    "maintenance": "maintenances",
+}
+TITLES = {
+    "exception.added": "Package held",
+    "exception.removed": "Package released",
+    "restart.needed": "Reboot required",
+    "restart.settled": "Reboot no longer required",
+}
 
 
 @router.get("/events")
@@ -18,4 +36,16 @@ async def list_events(visit: AsVisit, paging: Paging, kind: str = "") -> Respons
     nouns = sorted({name.partition(".")[0] for name in KINDS})
     values = [value for event in listed.items for value in event["detail"].values()]
     mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.person, values))
-    return visit.render("event_list.html", mentions=mentions, listed=listed, kind=kind, nouns=nouns)
+    return visit.render("event_list.html", mentions=mentions, listed=listed, kind=kind, nouns=nouns, heading=_heading)
+
+
+def _heading(event: dict[str, Any], row: NamedOrder | None) -> tuple[str, str]:
+    """Return the title of an event, and the path under /console of its order or object, if that has a page."""
+    kind = event["kind"]
+    title = TITLES.get(kind) or display.words(kind).capitalize()
+    if row:
+        has_ended = kind == f"{row.order.kind}.ended"
+        return f"{terms.order_label(row.order)} ended" if has_ended else title, f"orders/{row.order.id}"
+    section = PAGES.get(event["object"].partition("/")[0])
+    has_page = section and event["id"] and not kind.endswith(".deleted")
+    return title, f"{section}/{event['id']}" if has_page else ""

@@ -9,7 +9,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.feature import ANNOUNCED, QUESTIONS
 from nanny_ops.protocol.policy import JobToken, PolicyReport
 from tests.support.console_site import Reporter
@@ -30,6 +30,16 @@ def test_lost_quorum_a_full_storage_and_a_silent_agent(console: TestClient, flee
     page = console.get("/console").text
     for problem in ("Cluster lab has no quorum", "Storage local on pve1 is 95 % full", "The agent on pve2 is silent"):
         assert problem in page
+
+
+def test_only_the_first_few_of_a_kind_are_listed(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    full = {"node": "pve1", "status": "available", "used": 95, "total": 100}
+    storages = [{"storage": f"disk{number}", **full} for number in range(6)]
+    report = {"at": stamp(now + timedelta(seconds=1)), "node": "pve1", "storages": storages}
+    assert fleet.post("/api/proxmox/inventory", json=report).is_success
+    page = console.get("/console").text
+    assert page.count("is 95 % full") == 4
+    assert page.rindex("is 95 % full") < page.index("More full storages: 2") < page.index("Updates unknown for")
 
 
 def test_a_failed_order_is_named_with_its_reason(console: TestClient, fleet: TestClient) -> None:

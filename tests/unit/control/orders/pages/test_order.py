@@ -1,5 +1,7 @@
 """Orders."""
 
+import re
+
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
@@ -17,7 +19,7 @@ def test_a_form_that_is_sent_twice_places_one_order(console: TestClient, fleet: 
 def test_a_result_says_what_was_left_and_why(console: TestClient, fleet: TestClient) -> None:
     report = {"left": [{"name": "systemd", "why": "phased"}], "probes": [{"name": "port 80"}], "reboot_required": True}
     Reporter(fleet).finish(order := place_patch(fleet, "apply"), "zlib", report=report)
-    page = console.get(f"/console/orders/{order}").text
+    page = re.sub(r">\s+<", "><", console.get(f"/console/orders/{order}").text)
     for words in ("Packages changed", "systemd</th><td>Phased update", "A reboot is required", "port 80"):
         assert words in page
     assert "zlib,1,2,upgrade,True" in console.get(f"/console/orders/{order}/packages.csv").text

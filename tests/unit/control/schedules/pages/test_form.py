@@ -1,5 +1,6 @@
 """Adding and deleting a schedule."""
 
+import re
 from typing import Any
 
 from fastapi.testclient import TestClient
@@ -23,7 +24,7 @@ def windows(fleet: TestClient) -> list[str]:
 
 
 def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
-    preview = send(console, step="preview").text
+    preview = re.sub(r">\s+<", "><", send(console, step="preview").text)
     for words in ("The second Saturday of each month at 02:30", "2026-02-14 01:30 UTC", "<dd><bdi>web2</bdi></dd>"):
         assert words in preview
     assert ('value="web, db"' in preview, windows(fleet)) == (True, [])

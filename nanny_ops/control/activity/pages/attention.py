@@ -1,0 +1,221 @@
+"""The list "Needs attention" of the overview: what is broken, then what may break, then what is unknown."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.activity.overview import MAX_SHOWN, Overview
+from nanny_ops.control.console import display, terms
+from nanny_ops.control.console.display import plural, short, words
+from nanny_ops.control.console.navigation import node_url
+from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
+from nanny_ops.protocol import units
+from nanny_ops.protocol.agent import Agent
+from nanny_ops.protocol.rollout import Rollout
+
+#: How many items of one kind are listed before a link leads to the others.
+FIRST_FEW = 4
+AGENTS, GUESTS, NODES = "/console/agents", "/console/guests", "/console/nodes"
+ORDERS, SCHEDULES = "/console/orders", "/console/schedules"
+
+
+@dataclass(frozen=True)
+class Item:
+    """A line of the list; ``at`` is when the problem began or was last seen."""
+
+    tone: str
+    url: str
+    title: str
+    detail: str | None = ""
+    at: datetime | str | None = None
+
+
+class GuestCounts:
+    """The guests by their status and by their updates."""
+
+    def __init__(self, guests: Sequence[Entry]) -> None:
+        """Count them."""
+        self.statuses = Counter(entry.status for entry in guests)
+        self.updates = Counter(entry.updates for entry in guests)
+        #: Guests whose distribution does not say which of their updates are security updates.
+        self.unrated = sum(entry.updates == "pending" and entry.upkeep.security is None for entry in guests)
+        #: Guests with security updates, the most affected first.
+        self.exposed = guest_search.find(guests, GuestQuery(updates="security", sort="updates"))
+        self.reboots = len(guest_search.find(guests, GuestQuery(updates="reboot")))
+
+
+def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
+    """Return the list, the most urgent first."""
+    host_updates = Counter(map(guest_search.updates_of, fleet.hosts.values()))
+    return [
+        *_outages(fleet),
+        *_agents_out_of_service(fleet),
+        *_failed_work(fleet),
+        *_security_updates(guests, host_updates["security"]),
+        *_doubtful_work(fleet),
+        *_node_warnings(fleet),
+        *_reboots(fleet, guests),
+        *_unknown_states(fleet, guests),
+        *_unknown_updates(guests, host_updates["unknown"]),
+    ]
+
+
+def silent_agents(fleet: Overview) -> list[Agent]:
+    """Return the agents that do not report."""
+    return [agent for agent in fleet.agents if agent.health_status != "healthy"]
+
+
+def _outages(fleet: Overview) -> Iterator[Item]:
+    for cluster in _with_status(fleet.clusters, "no quorum"):
+        title = f"Cluster {short(cluster['cluster_name'])} has no quorum"
+        yield Item("bad", NODES, title, "Guests cannot be started or changed.", cluster["updated_at"])
+
+    offline = _with_status(fleet.nodes, "offline")
+    for node in offline[:FIRST_FEW]:
+        title = f"Node {short(node['name'])} is offline"
+        yield Item("bad", f"{NODES}/{node['id']}", title, "The status of its guests is unknown.", node["state_since"])
+    yield from _more(offline, "bad", NODES, "offline nodes")
+
+
+def _agents_out_of_service(fleet: Overview) -> Iterator[Item]:
+    silent = silent_agents(fleet)
+    for agent in silent[:FIRST_FEW]:
+        tone, state = ("bad", "is silent") if agent.last_seen else ("unknown", "has never reported")
+        title = f"The agent on {short(agent.hostname)} {state}"
+        yield Item(tone, _url_of(agent), title, "Run nanny-agent status there.", agent.last_seen)
+    yield from _more(silent, "bad", AGENTS, "silent agents")
+
+    duplicates = [agent for agent in fleet.agents if agent.duplicate_identity]
+    for agent in duplicates[:FIRST_FEW]:
+        title = f"The agent on {short(agent.hostname)} is a duplicate and gets no orders"
+        yield Item("bad", _url_of(agent), title, agent.duplicate_reason)
+    yield from _more(duplicates, "bad", AGENTS, "duplicate agents")
+
+    paused = [(agent, agent.resting.reason) for agent in fleet.agents if agent.resting]
+    for agent, reason in paused[:FIRST_FEW]:
+        yield Item("bad", _url_of(agent), f"Orders on {short(agent.hostname)} are paused after failures", reason)
+    yield from _more(paused, "bad", AGENTS, "paused nodes")
+
+
+def _failed_work(fleet: Overview) -> Iterator[Item]:
+    for row in fleet.maintenances:
+        url, title = f"/console/maintenances/{row.order.id}", f"Maintenance of {short(row.name)} is {row.state}"
+        yield Item(display.tone(row.state), url, title, row.order.reason, row.order.updated_at)
+
+    yield from (_rollout_item("bad", rollout) for rollout in fleet.rollouts if rollout.state == "halted")
+
+    for row in fleet.failures:
+        order = row.order
+        title = f"{terms.order_label(order)} of {short(row.name)}: {words(order.outcome or order.status)}"
+        yield Item("bad", f"{ORDERS}/{order.id}", title, order.reason, order.finished_at)
+    if fleet.failure_count > len(fleet.failures):
+        yield Item("bad", f"{ORDERS}?state=failed", f"More failed orders: {fleet.failure_count - len(fleet.failures)}")
+
+
+def _security_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
+    if guests.exposed:
+        title = f"Security updates for {plural(len(guests.exposed), 'guest')}"
+        packages = plural(sum(entry.upkeep.waits.security for entry in guests.exposed), "package")
+        yield Item("bad", f"{GUESTS}?updates=security&sort=updates", title, f"{packages} to install.")
+    if hosts:
+        yield Item("bad", AGENTS, f"Security updates for {plural(hosts, 'host')}")
+
+
+def _doubtful_work(fleet: Overview) -> Iterator[Item]:
+    yield from (_rollout_item("warn", rollout) for rollout in fleet.rollouts if rollout.state != "halted")
+
+    last_runs = [(schedule, schedule.last_run) for schedule in fleet.schedules if schedule.last_run]
+    not_run = [(schedule, run) for schedule, run in last_runs if run.state in ("missed", "blocked", "failed")]
+    for schedule, run in not_run[:FIRST_FEW]:
+        title = f"Last run of schedule {short(schedule.name)}: {run.state}"
+        yield Item("warn", f"{SCHEDULES}/{schedule.id}", title, run.reason, run.start)
+    yield from _more(not_run, "warn", SCHEDULES, "schedules that did not run")
+
+    warned = [(schedule, schedule.warnings) for schedule in fleet.schedules if schedule.warnings]
+    for schedule, warnings in warned[:FIRST_FEW]:
+        title = f"Schedule {short(schedule.name)} may not work as ordered: {plural(len(warnings), 'warning')}"
+        yield Item("warn", f"{SCHEDULES}/{schedule.id}", title, " ".join(warnings))
+    yield from _more(warned, "warn", SCHEDULES, "schedules with warnings")
+
+    for row in fleet.unprotected[:MAX_SHOWN]:
+        title = f"{short(row.name)} was patched without a snapshot or backup"
+        yield Item("warn", f"{ORDERS}/{row.order.id}", title, terms.why_unprotected(row.order), row.order.finished_at)
+    if len(fleet.unprotected) > MAX_SHOWN:
+        yield Item("warn", ORDERS, "More targets were patched without a snapshot or backup")
+
+
+def _node_warnings(fleet: Overview) -> Iterator[Item]:
+    doubtful = [agent for agent in fleet.agents if agent.agent_id in fleet.policy_warnings]
+    for agent in doubtful[:FIRST_FEW]:
+        title = f"Check the policy of {short(agent.hostname)}"
+        yield Item("warn", _url_of(agent), title, fleet.policy_warnings[agent.agent_id])
+    yield from _more(doubtful, "warn", AGENTS, "doubtful policies")
+
+    for storage in fleet.full_storages[:FIRST_FEW]:
+        url, used = node_url(storage["node"], storage["cluster_name"]), units.percent(storage["used_fraction"])
+        title = f"Storage {short(storage['name'])} on {short(storage['node'])} is {used} full"
+        yield Item("warn", url, title, "Snapshots and backups may fail.", storage["full_since"])
+    yield from _more(fleet.full_storages, "warn", "/console/storage", "full storages")
+
+    for task in fleet.failed_tasks:
+        title = f"Task {short(task['kind'])} {short(task['about'])} failed on {short(task['node'])}"
+        yield Item("warn", node_url(task["node"], task["cluster_name"]), title, task["status"], task["started_at"])
+
+
+def _reboots(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
+    if guests.reboots:
+        yield Item("warn", f"{GUESTS}?updates=reboot", f"Reboot required for {plural(guests.reboots, 'guest')}")
+    if hosts := [host for host in fleet.hosts.values() if host.brief["restart_required"]]:
+        yield Item("warn", AGENTS, f"Reboot required for {plural(len(hosts), 'host')}")
+
+
+def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
+    clusters = _with_status(fleet.clusters, "unknown")
+    for cluster in clusters[:FIRST_FEW]:
+        title = f"Quorum of cluster {short(cluster['cluster_name'])} is unknown"
+        yield Item("unknown", NODES, title, "No agent reports it.", cluster["updated_at"])
+    yield from _more(clusters, "unknown", NODES, "unknown clusters")
+
+    without_access = [agent for agent in fleet.agents if agent.proxmox_unread]
+    for agent in without_access[:FIRST_FEW]:
+        title = f"The agent on {short(agent.hostname)} cannot read all of Proxmox VE"
+        yield Item("unknown", _url_of(agent), title, agent.proxmox_unread[0].reason)
+    yield from _more(without_access, "unknown", AGENTS, "agents without access")
+
+    if nodes := _with_status(fleet.nodes, "unknown"):
+        yield Item("unknown", NODES, f"Status unknown for {plural(len(nodes), 'node')}")
+    if count := guests.statuses["unknown"]:
+        title = f"Status unknown for {plural(count, 'guest')}"
+        yield Item("unknown", f"{GUESTS}?status=unknown", title, "No agent reports whether they run.")
+
+
+def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
+    if count := guests.updates["unknown"]:
+        title = f"Updates unknown for {plural(count, 'guest')}"
+        yield Item("unknown", f"{GUESTS}?updates=unknown", title, "A dry run finds them and changes nothing.")
+    if hosts:
+        yield Item("unknown", AGENTS, f"Updates unknown for {plural(hosts, 'host')}", "There is no current check.")
+    if guests.unrated:
+        title = f"Unrated updates for {plural(guests.unrated, 'guest')}"
+        yield Item("unknown", f"{GUESTS}?updates=pending", title, "Their distribution does not mark security updates.")
+
+
+def _more(things: Sequence[object], tone: str, url: str, label: str) -> Iterator[Item]:
+    if len(things) > FIRST_FEW:
+        yield Item(tone, url, f"More {label}: {len(things) - FIRST_FEW}")
+
+
+def _rollout_item(tone: str, rollout: Rollout) -> Item:
+    title = f"Rollout {short(rollout.name or rollout.id[:16])} is {words(rollout.state)}"
+    return Item(tone, f"/console/rollouts/{rollout.id}", title, rollout.reason, rollout.created_at)
+
+
+def _url_of(agent: Agent) -> str:
+    return f"{AGENTS}/{agent.agent_id}"
+
+
+def _with_status(rows: list[dict[str, Any]], status: str) -> list[dict[str, Any]]:
+    return [row for row in rows if row["status"] == status]
