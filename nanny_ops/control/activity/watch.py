@@ -165,4 +165,4 @@ def _may_read(tx: Tx, person: Person, source: output.Source, found: Sequence[Ord
 
 
 def _receipt(order: StoredOrder) -> str | None:
-    return (order.result or {}).get("receipt")
+    return order.receipt

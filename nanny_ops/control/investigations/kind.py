@@ -45,6 +45,7 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
     """Investigations of hosts and guests."""
 
     name = "investigation"
+    author_reads_output = False  # it reads the logs of a whole machine
     noun = "investigation"
     id_prefix = "inv"
     request, result, response = InvestigationRequest, InvestigationReport, Investigation

@@ -14,6 +14,7 @@ from nanny_ops.control.fleet.proxmox import Uptimes
 from nanny_ops.control.orders import leases, lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.spec import RebootProof
 from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -67,7 +68,7 @@ def confirms_reboot(order: StoredOrder, began: int) -> bool:
     acknowledged = order.started_at
     if acknowledged is None:
         return False
-    latest: int = acknowledged + order.request["timeout_seconds"] * 1_000_000
+    latest = acknowledged + order.spec.timeout_seconds * 1_000_000
     return acknowledged + TOLERANCE <= began <= latest
 
 
@@ -75,9 +76,9 @@ def complete_confirmed(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Complete the reboots that are proved, and return them."""
     found = reboot_store.list_unconfirmed(tx, micros(now - LATE_BOOT_GRACE))
     return [
-        _complete(tx, order, order.result["began_at"], now)
+        _complete(tx, order, began, now)
         for order in found
-        if order.result and "began_at" in order.result
+        if (began := order.result_as(RebootProof).began_at) is not None
     ]
 
 

@@ -1,5 +1,6 @@
 """Drain orders, which only a maintenance places."""
 
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
@@ -7,11 +8,15 @@ from msgspec import to_builtins
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import query as query_service
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import availability_store
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.drain import DrainResult, DrainSpec, spec_problem
+from nanny_ops.protocol.drain import ClusterReading, DrainResult, DrainSpec, spec_problem
 from nanny_ops.protocol.order import Order
 
 
@@ -39,5 +44,21 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
         del succeeded
         return {"reading": to_builtins(result.reading)}
 
+    def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Ask the cluster for an inventory after guests may have moved; else it would lag for minutes."""
+        if order.started_at and order.spec.action != "check" and (agent := agent_store.find(tx, order.agent_id)):
+            members = availability_store.hosts(tx, order.team_id, agent.cluster_pk or agent.id)
+            query_service.ask(tx, [member.id for member, _, _ in members], "proxmox", now)
+
 
 KIND = DrainKind()
+
+
+@dataclass(frozen=True)
+class _Result:
+    reading: ClusterReading | None = None
+
+
+def reading_of(order: StoredOrder) -> ClusterReading | None:
+    """Return the reading in an order's result; None if it has none, as orders of other kinds."""
+    return order.result_as(_Result).reading

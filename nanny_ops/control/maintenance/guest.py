@@ -1,10 +1,9 @@
 """Keep the guests of a node's plan in step with each reading, and judge the gates about them."""
 
-import msgspec
-
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Conflict
@@ -45,8 +44,8 @@ def locate(run: MaintenanceRun, node: MaintenanceNode) -> None:
         key=lambda order: order.created_at,
         default=None,
     )
-    if last is not None and (body := (last.result or {}).get("reading")):
-        node.guests = maintenance_plan.locate(node.guests, msgspec.convert(body, ClusterReading))
+    if last is not None and (reading := reading_of(last)):
+        node.guests = maintenance_plan.locate(node.guests, reading)
 
 
 def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:

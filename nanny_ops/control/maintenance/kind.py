@@ -63,7 +63,7 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
         """Hold a change back while another order works on its guests or cluster, or a member of a service is down."""
         run = MaintenanceRun(tx, parent, now)
         node = run.node
-        if node is None or not node.drained or child.request.get("action") in ("check", "start"):
+        if node is None or not node.drained or child.spec.action in ("check", "start"):
             return ""
         moved = [guest.vmid for guest in node.guests if child.kind == "drain"]
         other = maintenance_store.conflicting_order(tx, run.progress.scope, moved, micros(now))
@@ -78,7 +78,7 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
     def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Return the entry with the nodes and the mode."""
         nodes = " ".join(node.name for node in maintenance_store.progress_of(order).nodes)
-        detail = {"nodes": nodes, "mode": order.request["policy"]["mode"]}
+        detail = {"nodes": nodes, "mode": order.request_as(MaintenanceRequest).policy.mode}
         return f"maintenance.{verb}", detail | ({"outcome": order.outcome} if verb == "end" else {})
 
     def to_response(self, order: StoredOrder) -> Maintenance:
@@ -91,8 +91,8 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
             status=order.status,
             outcome=order.outcome,
             reason=order.reason,
-            request=msgspec.convert(order.request, MaintenanceRequest),
-            schedule_id=order.request["schedule_id"],
+            request=order.request_as(MaintenanceRequest),
+            schedule_id=order.request_as(maintenance_store.Origin).schedule_id,
             nodes=progress.nodes,
             actions=ACTIONS.get(progress.state, []),
             created_by=order.created_by,
@@ -153,9 +153,9 @@ def act(
     tx: Tx, person: Person, key: str, action: MaintenanceAction, now: datetime, *, force: bool = False
 ) -> StoredOrder:
     """Pause, resume or abort; with ``force`` an abort undoes nothing. Raises NotFound, Forbidden, Conflict."""
-    operation = order_service.get(tx, person, key, KIND.name)
-    KIND.authorize(person, operation.team_id)
-    return _act(MaintenanceRun(tx, operation, now), action, person.email, force=force)
+    order = order_service.get(tx, person, key, KIND.name)
+    KIND.authorize(person, order.team_id)
+    return _act(MaintenanceRun(tx, order, now), action, person.email, force=force)
 
 
 def state(tx: Tx, maintenance_id: str) -> str:
@@ -168,7 +168,7 @@ def set_deadline(tx: Tx, maintenance_id: str, not_after: datetime, now: datetime
     """Replace the time limit of an open maintenance, as when its schedule is paused or its next window opens."""
     found = order_store.find(tx, maintenance_id)
     locked = None if found is None else order_store.get(tx, found.id, KIND.name, [found.team_id])
-    if locked is None or locked.status not in OPEN or locked.request["until"] == stamp(not_after):
+    if locked is None or locked.status not in OPEN or locked.request_as(MaintenanceRequest).until == stamp(not_after):
         return
     run = MaintenanceRun(tx, lifecycle.change(tx, locked, request={**locked.request, "until": stamp(not_after)}), now)
     run.progress.overrun &= not_after <= now
@@ -189,7 +189,7 @@ def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
 def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: bool = False) -> StoredOrder:
     before = run.progress.state
     if before == REACHED[action] or (before == "aborting" and action == "abort" and not force):
-        return run.operation
+        return run.order
     if action not in ACTIONS.get(before, []):
         raise Conflict(f"The maintenance is {before}; you cannot {action} it.", state=before)
     if action == "pause":
@@ -200,8 +200,8 @@ def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: b
         run.set_state("aborting" if run.progress.aborted_by else "running", "resumed", f"Resumed by {actor}.")
     else:
         _abort(run, actor, force=force)
-    audit.note(run.tx, f"maintenance.{action}", run.operation.id, run.now, run.operation.team_id, force=force)
-    wakeup_store.add(run.tx, run.operation, micros(run.now))
+    audit.note(run.tx, f"maintenance.{action}", run.order.id, run.now, run.order.team_id, force=force)
+    wakeup_store.add(run.tx, run.order, micros(run.now))
     return run.save()
 
 
@@ -273,12 +273,12 @@ def _check(run: MaintenanceRun) -> None:
 
 
 def _require_no_other(run: MaintenanceRun) -> None:
-    parent.lock(run.tx, run.operation.team_id)
+    parent.lock(run.tx, run.order.team_id)
     wanted = {node.agent_id for node in run.progress.nodes}
-    for other in maintenance_store.open_of_team(run.tx, run.operation.team_id):
+    for other in maintenance_store.open_of_team(run.tx, run.order.team_id):
         progress = maintenance_store.progress_of(other)
         shared = [node.name for node in progress.nodes if node.agent_id in wanted]
-        if shared and other.request["policy"]["mode"] == "apply":
+        if shared and other.request_as(MaintenanceRequest).policy.mode == "apply":
             raise Conflict(
                 f"{shared[0]} is part of {other.id}, which is {progress.state}; let it end or abort it.", id=other.id
             )

@@ -60,12 +60,11 @@ def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]
 
 def _read_fleet(run: MaintenanceRun) -> Availability:
     """Count only what other maintenances take down; by whole clusters, two of them would wait for each other."""
-    team_id = run.operation.team_id
+    team_id = run.order.team_id
     fleet = Availability(run.tx, team_id, run.request.service_tags, run.now, placed=False, maintenances=False)
     for other in maintenance_store.open_of_team(run.tx, team_id):
-        if other.id == run.operation.id or not (other.result or {})["scope"]:
+        if other.id == run.order.id or not (progress := maintenance_store.progress_of(other)).scope:
             continue
-        progress = maintenance_store.progress_of(other)
         for node in (node for node in progress.nodes if node.drained):
             down = [guest for guest in node.guests if guest.kind == "lxc" or guest.method == "stay"]
             for place in (progress.scope, host_key(node.agent_id)), *(_place(progress.scope, g) for g in down):

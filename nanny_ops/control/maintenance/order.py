@@ -31,7 +31,7 @@ Task = NodeStep | Literal["start"]
 
 def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
     """Return a node's agent. Raises NotFound."""
-    agent = agent_store.get(run.tx, node.agent_id, [run.operation.team_id])
+    agent = agent_store.get(run.tx, node.agent_id, [run.order.team_id])
     if agent is None:
         raise NotFound(f"The agent of {node.name} is no longer in this team.")
     return agent
@@ -44,7 +44,7 @@ def is_outdated(run: MaintenanceRun, node: MaintenanceNode) -> bool:
 
 def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder:
     """Return the order of a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
-    parent = run.operation
+    parent = run.order
     owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
     kind, request = _request(run, node, step)
     child = order_service.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
@@ -61,7 +61,7 @@ def needs_reboot(run: MaintenanceRun, node: MaintenanceNode) -> bool:
 
 def remaining_seconds(run: MaintenanceRun, node: MaintenanceNode) -> int:
     """Estimate the time from a node's current step until its guests are back. Raises NotFound."""
-    agent, team_id = agent_of(run, node), run.operation.team_id
+    agent, team_id = agent_of(run, node), run.order.team_id
     place = agent.cluster_pk or agent.id, host_key(agent.id)
     estimates = estimate.load(run.tx, team_id, "apply", run.now, agent.id)
     one_way = maintenance_store.migration_seconds(run.tx, team_id, agent.id)
@@ -84,7 +84,7 @@ def latest_start(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
 def _request(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> tuple[Kind, object]:
     request = run.request
     patch = PatchRequest(**vars(request.policy), agent_id=node.agent_id)
-    check = DrainSpec(action="check", maintenance_id=run.operation.id, guests=[guest.vmid for guest in node.guests])
+    check = DrainSpec(action="check", maintenance_id=run.order.id, guests=[guest.vmid for guest in node.guests])
     moving = replace(check, parallel=request.parallel, timeout_seconds=request.migration_timeout_seconds)
     match step:
         case "scan":

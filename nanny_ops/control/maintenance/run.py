@@ -23,8 +23,9 @@ class MaintenanceRun:
 
     def __init__(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Decode an order of the kind maintenance."""
-        self.tx, self.operation, self.now = tx, order, now
-        self.request = msgspec.convert(order.request, MaintenanceRequest)
+        self.tx, self.order, self.now = tx, order, now
+        self.request = order.request_as(MaintenanceRequest)
+        self.schedule_id = order.request_as(maintenance_store.Origin).schedule_id
         self.progress = maintenance_store.progress_of(order)
         self.reason = order.reason
         self.dry = self.request.policy.mode != "apply"
@@ -39,7 +40,7 @@ class MaintenanceRun:
     def child(self) -> StoredOrder | None:
         """Return the order of the current step, locked so that its agent cannot begin it meanwhile."""
         child_id = self.progress.child_id
-        return order_store.get(self.tx, child_id, None, [self.operation.team_id]) if child_id else None
+        return order_store.get(self.tx, child_id, None, [self.order.team_id]) if child_id else None
 
     def withdraw_child(self, reason: str) -> None:
         """Cancel the current step, unless it is a patch, reboot or restoration that has begun.
@@ -49,7 +50,7 @@ class MaintenanceRun:
         child = self.child()
         if child is None or child.status not in OPEN:
             return
-        if child.status in NOT_STARTED or child.request.get("action") in ("check", "evacuate"):
+        if child.status in NOT_STARTED or child.spec.action in ("check", "evacuate"):
             lifecycle.cancel(self.tx, child, reason, self.now)
             self.progress.child_id = ""
 
@@ -98,16 +99,16 @@ class MaintenanceRun:
         else:
             self.progress.state, status = "failed", Status.FAILED
         self.reason, self.progress.scope = reason, ""
-        self.operation = lifecycle.move(self.tx, self.operation, status, self.now, outcome=outcome.value, reason=reason)
+        self.order = lifecycle.move(self.tx, self.order, status, self.now, outcome=outcome.value, reason=reason)
         self.emit("ended", outcome=outcome.value)
 
     def emit(self, event: str, node: MaintenanceNode | None = None, **more: Any) -> None:
         """Log a fleet event; a plan that a user has asked for has none."""
-        order, name = self.operation, node.name if node else ""
-        if self.dry and not order.request["schedule_id"]:
+        order, name = self.order, node.name if node else ""
+        if self.dry and not self.schedule_id:
             return
         detail = {"state": self.progress.state, "node": name, "step": node.step if node else "", "reason": self.reason}
-        detail |= {"schedule_id": order.request["schedule_id"], **more}
+        detail |= {"schedule_id": self.schedule_id, **more}
         names = ", ".join(item.name for item in self.progress.nodes)[:255]
         change_event = fleet_events.Change(
             f"maintenance.{event}", f"maintenance/{order.id}", order.id, names, name, detail
@@ -117,8 +118,8 @@ class MaintenanceRun:
     def save(self) -> StoredOrder:
         """Store the progress if it has changed, and return the order."""
         result = msgspec.to_builtins(self.progress)
-        if (result, self.reason) != (self.operation.result, self.operation.reason):
-            self.operation = lifecycle.change(
-                self.tx, self.operation, result=result, reason=self.reason, updated_at=micros(self.now)
+        if (result, self.reason) != (self.order.result, self.order.reason):
+            self.order = lifecycle.change(
+                self.tx, self.order, result=result, reason=self.reason, updated_at=micros(self.now)
             )
-        return self.operation
+        return self.order

@@ -10,17 +10,17 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-import msgspec
-
 from nanny_ops.control.maintenance import guest, member
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel, package
+from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
@@ -73,7 +73,7 @@ def advance(run: MaintenanceRun) -> datetime | None:
     if run.progress.state in ("halted", "paused") and run.node is not None:
         with suppress(*REFUSALS):  # a resume or an abort reports it
             _start_at_rest(run, run.node)
-    if run.operation.status in OPEN and run.until is not None and run.now < run.until:
+    if run.order.status in OPEN and run.until is not None and run.now < run.until:
         return min(next_at or run.until, run.until)
     return next_at
 
@@ -120,7 +120,7 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
 
 def _hold_cluster(run: MaintenanceRun, node: MaintenanceNode) -> str:
     """Keep other maintenances and rollouts out of a node's cluster; return why that is not possible now."""
-    agent, parent = maintenance_order.agent_of(run, node), run.operation
+    agent, parent = maintenance_order.agent_of(run, node), run.order
     scope = agent.cluster_pk or agent.id
     if scope in maintenance_store.busy_scopes(run.tx, parent.team_id, parent.id) or rollout_store.is_busy(
         run.tx, scope
@@ -150,9 +150,9 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
 
 def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     never_started = child.outcome == Outcome.EXPIRED and child.started_at is None
-    action = child.request.get("action")
-    if action not in (None, "check") and (body := (child.result or {}).get("reading")):
-        node.guests = maintenance_plan.locate(node.guests, msgspec.convert(body, ClusterReading))
+    action = child.spec.action
+    if action not in ("", "check") and (reading := reading_of(child)):
+        node.guests = maintenance_plan.locate(node.guests, reading)
     if action == "start":  # if it has failed, the restoration tries again and reports it
         run.progress.start = "tried"
         run.go(node, "settle")
@@ -176,7 +176,7 @@ def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrde
 def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     report = (patch_store.report_of(run.tx, child.id) or {}) if child.kind == "patch" else {}
     if child.kind == "patch":
-        node.package_count = (child.result or {}).get("package_count")
+        node.package_count = child.result_as(PatchSummary).package_count
         node.reboot_required = report.get("reboot_required")
     only_reboot = node.package_count == 0 and run.request.reboot == "if-required"
     match node.step:
@@ -193,7 +193,7 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
         case "scan":
             run.go(node, "check")
         case "evacuate":
-            if not (child.result or {}).get("reading"):
+            if reading_of(child) is None:
                 node.guests = [maintenance_plan.moved(guest) for guest in node.guests]
             run.go(node, "confirm")
         case "patch":
@@ -208,14 +208,13 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
 
 
 def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
-    if not (body := (child.result or {}).get("reading")):
+    if not (reading := reading_of(child)):
         run.halt(node, "The agent has sent no reading of the cluster.")
         return
     if from_micros(child.started_at or child.updated_at) < run.now - MAX_READING_AGE:
         run.progress.waiting_since = run.progress.waiting_since or micros(run.now)
         _wait(run, node, "The reading of the cluster is too old.")
         return
-    reading = msgspec.convert(body, ClusterReading)
     rebooting, allow_loss = run.request.reboot != "never", run.request.allow_quorum_loss
     cluster = maintenance_plan.cluster_gates(reading, rebooting=rebooting, allow_quorum_loss=allow_loss)
     node.gates = [*cluster, *guest.update(run, node, reading), member.evaluate_gate(run, node)]

@@ -4,7 +4,6 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Literal
 
-import msgspec
 from sqlalchemy import bindparam, select
 
 from nanny_ops.control.db.database import Tx
@@ -18,6 +17,13 @@ KIND = operations.c.kind == "maintenance"
 HISTORY = 6
 _OPEN = select(operations).where(operations.c.team_id == bindparam("team"), KIND, operations.c.status.in_(OPEN))
 _SCOPES = _OPEN.with_only_columns(operations.c.id, operations.c.result["scope"].as_string().label("scope"))
+
+
+@dataclass(frozen=True)
+class Origin:
+    """What is stored with the request of a maintenance: the schedule that has started it, if any."""
+
+    schedule_id: str = ""
 
 
 @dataclass(kw_only=True)
@@ -42,7 +48,7 @@ class Progress:
 
 def progress_of(order: StoredOrder) -> Progress:
     """Decode the progress of a maintenance."""
-    return msgspec.convert(order.result, Progress)
+    return order.result_as(Progress)
 
 
 def open_of_team(tx: Tx, team_id: str) -> list[StoredOrder]:

@@ -15,6 +15,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.orders.order_kind import find
 from nanny_ops.control.orders.store import breaker_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
@@ -47,8 +48,8 @@ class Pause:
 
 
 def record_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
-    """Count the end of a started patch: a technical failure increments its agent's count, anything else resets it."""
-    if order.kind != "patch" or order.started_at is None or order.outcome == Outcome.CANCELLED:
+    """Count the end of a started order: a technical failure increments its agent's count, anything else resets it."""
+    if not find(order.kind).limited or order.started_at is None or order.outcome == Outcome.CANCELLED:
         return
     breaker_store.lock(tx, order.agent_id)
     known = breaker_store.get(tx, order.agent_id)

@@ -1,7 +1,7 @@
-"""Limits on concurrent patches: per node, per storage of protected guests, per cluster. The oldest goes first.
+"""Limits on concurrent orders of a ``limited`` kind: per node, per storage of protected guests, per cluster.
 
-An order that may not start has to retry. Older waiting orders that could start count as running, so that none starves;
-those whose own target is busy, or whose node is paused, do not.
+An order that may not start has to retry. The oldest goes first: older waiting orders that could start count as running,
+so that none starves; those whose own target is busy, or whose node is paused, do not.
 """
 
 import re
@@ -14,6 +14,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.breaker import Pause
+from nanny_ops.control.orders.order_kind import find
 from nanny_ops.control.orders.store import capacity_store, lease_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
@@ -53,47 +54,47 @@ class Wait:
     bound: str
 
 
-def wait(tx: Tx, operation: StoredOrder, bounds: Bounds, now: datetime, queued_since: int) -> Wait | None:
-    """Return why a patch must wait although its target is free; None if it may begin.
+def wait(tx: Tx, asking: StoredOrder, bounds: Bounds, now: datetime, queued_since: int) -> Wait | None:
+    """Return why an order must wait although its target is free; None if it may begin.
 
     On PostgreSQL this locks the cluster until the transaction ends, so that two orders cannot take the last slot.
     """
-    if operation.kind != "patch":
+    if not find(asking.kind).limited:
         return None
-    at, scope = micros(now), capacity_store.scope_of(tx, operation.agent_id)
+    at, scope = micros(now), capacity_store.scope_of(tx, asking.agent_id)
     lease_store.lock_target(tx, scope, "capacity")
-    running = [order for order in capacity_store.running(tx, scope, at) if order.id != operation.id]
-    on_node = [order for order in running if order.agent_id == operation.agent_id]
-    if reason := breaker.wait_reason(tx, operation, bounds.rest, bool(on_node), now):
+    running = [order for order in capacity_store.running(tx, scope, asking.kind, at) if order.id != asking.id]
+    on_node = [order for order in running if order.agent_id == asking.agent_id]
+    if reason := breaker.wait_reason(tx, asking, bounds.rest, bool(on_node), now):
         return Wait(reason, MAX_DELAY, "rest")
-    older = _older(tx, operation, running, capacity_store.list_queued(tx, scope, at, queued_since), bounds, now)
+    queued = capacity_store.list_queued(tx, scope, asking.kind, at, queued_since)
+    older = _older(tx, asking, running, queued, bounds, now)
     return (
         _full(
             "node",
             "on this node",
             bounds.node,
             on_node,
-            [order for order in older if order.agent_id == operation.agent_id],
+            [order for order in older if order.agent_id == asking.agent_id],
         )
         or _full("cluster", "in this cluster", bounds.cluster, running, older)
-        or _storages(tx, operation, scope, bounds.storage, running, older)
+        or _storages(tx, asking, scope, bounds.storage, running, older)
     )
 
 
 def next_waiting(tx: Tx, ended: StoredOrder, now: datetime, queued_since: int) -> list[StoredOrder]:
-    """Return the oldest waiting orders in the cluster of an ended patch, which has freed a slot."""
-    if ended.kind != "patch":
+    """Return the oldest waiting orders in the cluster of an ended order, which has freed a slot."""
+    if not find(ended.kind).limited:
         return []
     scope, at = capacity_store.scope_of(tx, ended.agent_id), micros(now)
-    taken = {_place(order) for order in capacity_store.running(tx, scope, at)}
-    return [order for order in capacity_store.list_queued(tx, scope, at, queued_since) if _place(order) not in taken][
-        :NEXT
-    ]
+    taken = {_place(order) for order in capacity_store.running(tx, scope, ended.kind, at)}
+    queued = capacity_store.list_queued(tx, scope, ended.kind, at, queued_since)
+    return [order for order in queued if _place(order) not in taken][:NEXT]
 
 
 def _older(
     tx: Tx,
-    operation: StoredOrder,
+    asking: StoredOrder,
     running: Sequence[StoredOrder],
     queued: Sequence[StoredOrder],
     bounds: Bounds,
@@ -103,7 +104,7 @@ def _older(
     taken = {_place(order) for order in running}
     found, resting = [], {}
     for order in queued:
-        if _age(order) >= _age(operation) or order.id == operation.id or _place(order) in taken:
+        if _age(order) >= _age(asking) or order.id == asking.id or _place(order) in taken:
             continue
         if order.batch_id and order.agent_id not in resting:
             resting[order.agent_id] = bool(breaker.wait_reason(tx, order, bounds.rest, True, now))
@@ -125,17 +126,17 @@ def _full(
 
 
 def _storages(
-    tx: Tx, operation: StoredOrder, scope: str, bound: int, running: Sequence[StoredOrder], older: Sequence[StoredOrder]
+    tx: Tx, asking: StoredOrder, scope: str, bound: int, running: Sequence[StoredOrder], older: Sequence[StoredOrder]
 ) -> Wait | None:
     """Do the same for each storage on which snapshots or backups of the guest are made."""
-    if not _is_protected(operation):
+    if not _is_protected(asking):
         return None
     others = [order for order in (*running, *older) if _is_protected(order)]
-    vmids = {order.vmid for order in (operation, *others) if order.vmid is not None}
+    vmids = {order.vmid for order in (asking, *others) if order.vmid is not None}
     bodies = inventory_store.bodies_of(tx, scope, vmids)
     shared = {(item.node, item.name): item.shared for item in storage_store.of_scope(tx, scope).values()}
-    used = {order.id: _used(order, bodies, shared) for order in (operation, *others)}
-    for place in sorted(used[operation.id]):
+    used = {order.id: _used(order, bodies, shared) for order in (asking, *others)}
+    for place in sorted(used[asking.id]):
         in_group = [order for order in running if place in used.get(order.id, ())]
         first = [order for order in older if place in used.get(order.id, ())]
         if found := _full("storage", f"on guests of the storage {place[1]}", bound, in_group, first):
@@ -150,13 +151,12 @@ def _used(
     body = bodies.get(order.vmid or 0, {})
     node = str(body.get("node", ""))
     names = {found[1] for key, value in body.items() if DISK.fullmatch(key) and (found := VOLUME.match(str(value)))}
-    if order.request.get("backup_storage"):
-        names.add(order.request["backup_storage"])
+    names |= find(order.kind).protected_on(order) or set()
     return {("" if shared.get((node, name), True) else node, name) for name in names}
 
 
 def _is_protected(order: StoredOrder) -> bool:
-    return order.request.get("protect", "none") != "none" and order.vmid is not None
+    return find(order.kind).protected_on(order) is not None
 
 
 def _place(order: StoredOrder) -> tuple[str, str]:

@@ -6,7 +6,7 @@ still report its result. The expiry is shown to users, and lets another claim le
 target stays reserved until the longest run is over.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 import structlog
@@ -17,13 +17,11 @@ from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import capacity as order_capacity
-from nanny_ops.control.orders import lifecycle, parent, relocation
+from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.capacity import Bounds
-from nanny_ops.control.orders.order_kind import WAITS
+from nanny_ops.control.orders.order_kind import WAITS, find
 from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import hold
-from nanny_ops.control.patching.options import excluded
 from nanny_ops.errors import Fenced, Later, LeaseHeld, TargetBusy
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.operation import ENDED, EXCLUSIVE, MOVES, Ack, AckAnswer, Outcome, Renew, Status
@@ -81,11 +79,12 @@ def acknowledge(
         return Reply(answer=_answer(order))
     if status is Status.RUNNING:
         return _retry_reply(tx, order, ack.claim, now)
-    if order.kind == "patch" and order.vmid and (left := relocation.leave(tx, order, now)) is not None:
+    kind = find(order.kind)
+    if (left := kind.divert(tx, order, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
     if wait := _held_back(tx, order, now) or _busy(tx, order, now) or _full(tx, order, bounds, now):
         return wait
-    order, refused = hold.begin(tx, order, now, amends=ack.amends)
+    order, refused = kind.on_lease(tx, order, now, amends=ack.amends)
     if refused:
         ended = lifecycle.move(tx, order, Status.FAILED, now, outcome=Outcome.REFUSED.value, reason=refused)
         return Reply(answer=_answer(ended), ended=ended)
@@ -136,10 +135,10 @@ def release(tx: Tx, order: StoredOrder, now: datetime) -> None:
 
 
 def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
-    """Expire overdue orders, and release the targets of expired reboots, which leave nothing running."""
+    """Expire overdue orders, and release the targets of those that leave nothing running."""
     expired = lifecycle.sweep(tx, now)
     for order in expired:
-        if order.kind == "reboot":
+        if not find(order.kind).outlives_expiry:
             release(tx, order, now)
     return expired
 
@@ -156,12 +155,12 @@ def mark_expired(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 def _begin(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> AckAnswer:
     # From here on the expiry is the deadline for the result, since expiring a run would end it half way. Agents that
-    # send no claim may not observe the order's time limit. A reboot by such an agent reports no result, so it gets no
-    # extra time.
-    is_reboot = order.kind == "reboot" and not claim
-    longest = timedelta(seconds=order.request.get("timeout_seconds", 0))
-    over = micros(now + longest + (timedelta(0) if is_reboot else REPORT_GRACE))
-    until = over if claim or is_reboot else max(order.expires_at, over)
+    # send no claim may not observe the order's time limit. An order whose result such an agent does not report gets
+    # no extra time.
+    unreported = not (claim or find(order.kind).reports_without_claim)
+    longest = timedelta(seconds=order.spec.timeout_seconds)
+    over = micros(now + longest + (timedelta(0) if unreported else REPORT_GRACE))
+    until = over if claim or unreported else max(order.expires_at, over)
     moved = lifecycle.move(
         tx,
         order,
@@ -183,7 +182,8 @@ def _begin(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> AckAnswer:
 def _held_back(tx: Tx, order: StoredOrder, now: datetime) -> Reply | None:
     """Return a reply that an order must wait for its parent or for a user; it is not queued meanwhile."""
     refusal = "" if lifecycle.is_own(order) else duplicate_service.refusal(tx, order.team_id, order.agent_id, now)
-    if not (reason := refusal or parent.wait_reason(tx, order, now)):
+    reason = refusal or find(order.kind).wait_reason(tx, order, now) or parent.wait_reason(tx, order, now)
+    if not reason:
         return None
     lifecycle.change(tx, order, asked_at=0, reason=WAITS + reason)
     return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="duplicate" if refusal else "parent")
@@ -246,15 +246,10 @@ def _extend(tx: Tx, order: StoredOrder, now: datetime) -> AckAnswer:
 
 def _answer(order: StoredOrder, *, leased: bool = False) -> AckAnswer:
     status = Status(order.status)
-    lease = (order.lease_token, LEASE) if leased else (0, 0)
-    return AckAnswer(
-        id=order.id,
-        status=status,
-        proceed=status not in ENDED,
-        lease=lease[0],
-        lease_seconds=lease[1],
-        exclude=excluded(order.request) if leased and order.kind == "patch" else None,
-    )
+    answer = AckAnswer(id=order.id, status=status, proceed=status not in ENDED, lease=0, lease_seconds=0)
+    if not leased:
+        return answer
+    return find(order.kind).amend(order, replace(answer, lease=order.lease_token, lease_seconds=LEASE))
 
 
 def _emit(tx: Tx, order: StoredOrder, kind: str, now: datetime) -> None:

@@ -29,14 +29,6 @@ log = structlog.get_logger()
 SWEEP = 200
 #: Owner of scheduled checks: a thousand a day, shown as pending updates and not as events.
 QUIET = frozenset({"survey"})
-UNCONFIRMED_REBOOT = (
-    "The agent acknowledged the reboot, and no report has shown in time that the target restarted; it is unknown "
-    "whether it did. A report of the next hour that shows it is still accepted."
-)
-UNREPORTED = (
-    "The agent began the reboot and did not report again in time; its outcome is unknown. A late result is "
-    "still accepted."
-)
 
 
 def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> StoredOrder:
@@ -66,7 +58,7 @@ def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -
         breaker.record_result(tx, moved, now)
         emit_end(tx, moved, now)
         parent.wake_parent(tx, moved, now)
-        query_service.request_inventory(tx, moved, now)
+        find(order.kind).on_end(tx, moved, now)
     return moved
 
 
@@ -125,14 +117,13 @@ def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
         "agent_id": agent.id,
         "operation_id": order.id,
         "target": order.target,
-        "mode": order.request.get("mode", ""),
+        "mode": order.spec.mode,
         "status": order.status,
         "outcome": order.outcome,
         "reason": order.reason,
         "batch_id": order.batch_id or "",
+        **find(order.kind).end_detail(order),
     }
-    if (order.result or {}).get("unprotected"):
-        detail["unprotected"] = 1
     is_host = order.target == "host"
     about = f"node/{name}" if is_host else order.target.replace(":", "/")
     event = fleet_events.Change(f"{order.kind}.ended", about, name=name if is_host else "", node=name, detail=detail)
@@ -204,15 +195,6 @@ def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 
 def expire(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
-    """End an overdue operation; the reason names the step that did not happen in time."""
-    if order.kind == "reboot" and order.status == Status.RUNNING:
-        reason = UNREPORTED if order.claim else UNCONFIRMED_REBOOT
-        return move(tx, order, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=reason)
-    reason = {
-        Status.PENDING: "The agent did not fetch it in time.",
-        Status.DELIVERED: "The agent did not start it in time.",
-    }.get(Status(order.status), "The agent did not report its end in time; a late result is still accepted.")
-    if order.kind == "patch" and order.started_at is not None:
-        # There may be a last line without a newline, such as a prompt.
-        event_store.emit_rest_of_outputs(tx, order, micros(now))
-    return move(tx, order, Status.EXPIRED, now, outcome=Outcome.EXPIRED.value, reason=reason)
+    """End an overdue order."""
+    outcome, reason = find(order.kind).on_expiry(tx, order, now)
+    return move(tx, order, Status.EXPIRED, now, outcome=outcome.value, reason=reason)

@@ -18,12 +18,12 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import target as order_target
-from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.orders.store.order_store import NEVER, CommonSpec, StoredOrder
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
-from nanny_ops.protocol.operation import AnyKind, Status
+from nanny_ops.protocol.operation import AckAnswer, AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResult
 from nanny_ops.protocol.realtime import ORDERS
 
@@ -67,6 +67,16 @@ class OrderKind(Generic[Request, Result, Response]):
     placed_by = ""
     #: Fields of the spec that ``/api/orders`` does not show.
     hidden: frozenset[str] = frozenset()
+    #: Whether the author of an order may read its output without being an operator.
+    author_reads_output = True
+    #: Whether an order that has not started is passed to another agent when its guest moves.
+    follows_guest = False
+    #: Whether the limits per node, storage and cluster apply, and whether repeated failures pause a node.
+    limited = False
+    #: Whether something may still run when a started order expires, so that its target stays reserved.
+    outlives_expiry = True
+    #: Whether an agent that sends no claim reports a result.
+    reports_without_claim = True
 
     def authorize(self, person: Person, team_id: str) -> None:
         """Check that a person may cancel such orders of a team. Raises Forbidden."""
@@ -83,7 +93,7 @@ class OrderKind(Generic[Request, Result, Response]):
         """Return the action and the details of an entry in the audit log."""
         detail: dict[str, Any] = {"agent": order.agent_id}
         if verb == "create":
-            detail |= {"target": order.target, "mode": order.request.get("mode", "")}
+            detail |= {"target": order.target, "mode": order.spec.mode}
         elif verb == "end":
             detail |= {"status": order.status, "outcome": order.outcome}
         return f"{self.name}.{verb}", detail
@@ -118,8 +128,8 @@ class OrderKind(Generic[Request, Result, Response]):
             vmid=str(order.vmid or ""),
             script_id=order.script_id or "",
             script_url=f"/api/patches/{order.script_id}/script" if order.script_id else "",
-            args=order.request.get("args", []),
-            timeout_seconds=order.request["timeout_seconds"],
+            args=order.spec.args,
+            timeout_seconds=order.spec.timeout_seconds,
             spec=order.request,
             status=order.status,
             created_at=stamp(from_micros(order.created_at)),
@@ -128,7 +138,9 @@ class OrderKind(Generic[Request, Result, Response]):
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
         """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
-        return convert(record, OrderRecord).spec
+        spec = convert(record, OrderRecord).spec
+        convert(spec, CommonSpec)
+        return spec
 
     def to_response(self, order: StoredOrder) -> Response:
         """Return an order as the API shows it."""
@@ -149,8 +161,49 @@ class OrderKind(Generic[Request, Result, Response]):
         del succeeded
         return {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
 
-    def on_end(self, tx: Tx, order: StoredOrder, result: Result, now: datetime) -> None:
+    def on_result(self, tx: Tx, order: StoredOrder, result: Result, now: datetime) -> None:
         """Apply the side effects of an order's first result."""
+
+    def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Apply the side effects of an order's end, with or without a result."""
+
+    def end_detail(self, order: StoredOrder) -> dict[str, Any]:
+        """Return what the fleet's event of an order's end has beside the fields of every kind."""
+        del order
+        return {}
+
+    def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
+        """Return the outcome of an overdue order, and a reason that names the step that did not happen in time."""
+        del tx, now
+        return Outcome.EXPIRED, {
+            Status.PENDING: "The agent did not fetch it in time.",
+            Status.DELIVERED: "The agent did not start it in time.",
+        }.get(Status(order.status), "The agent did not report its end in time; a late result is still accepted.")
+
+    def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
+        """Take an order from the agent that asks to begin it, and return its end there; None if the agent keeps it."""
+        del tx, order, now
+        return None
+
+    def wait_reason(self, tx: Tx, order: StoredOrder, now: datetime) -> str:
+        """Return why an order must wait when its agent asks to begin; empty if it need not."""
+        del tx, order, now
+        return ""
+
+    def protected_on(self, order: StoredOrder) -> set[str] | None:
+        """Return where an order's backup is written; None if it makes neither a snapshot nor a backup of a guest."""
+        del order
+        return None
+
+    def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
+        """Return an order as it begins, and why it is refused, if so. ``amends``: its agent takes a late change."""
+        del tx, now, amends
+        return order, ""
+
+    def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
+        """Return the answer to the holder of a lease, with what may have changed since the order was sent."""
+        del order
+        return answer
 
     def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Advance a parent order by one step; return when the next one is due, unless a child ends before."""

@@ -168,7 +168,7 @@ def end(
         event_store.emit_rest_of_outputs(tx, order, micros(now))
     ended = lifecycle.move(tx, order, to, now, outcome=outcome, reason=plain(result.reason), result=kept)
     leases.release(tx, ended, now)
-    handler.on_end(tx, ended, result, now)
+    handler.on_result(tx, ended, result, now)
     return ended, True
 
 

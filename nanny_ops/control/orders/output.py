@@ -10,7 +10,7 @@ from typing import Any, Protocol
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.operation import AnyKind
@@ -60,8 +60,7 @@ def admit(tx: Tx, person: Person, source: Source, stream: str, now: datetime, *,
 def readable(tx: Tx, person: Person, order_id: str, kind: AnyKind, stream: str, now: datetime) -> StoredOrder:
     """Return an order whose output the person reads now. Raises NotFound, Forbidden."""
     found = order_service.get(tx, person, order_id, kind)
-    # An investigation reads the logs of a whole machine, so its author needs the role too.
-    if not admit(tx, person, found, stream, now, or_author=kind != "investigation"):
+    if not admit(tx, person, found, stream, now, or_author=order_kind.find(kind).author_reads_output):
         raise Forbidden("This needs the role 'operator' in the team.")
     return found
 

@@ -1,17 +1,13 @@
 """Parent orders, which place other orders: each step is one transaction, so a restart loses and repeats nothing."""
 
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store import lease_store, order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.store import batch_store
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import OPEN
-
-#: An agent that has not fetched its order by then is taken to be away.
-FETCHED_WITHIN = timedelta(minutes=3)
 
 
 def lock(tx: Tx, team_id: str) -> None:
@@ -54,9 +50,7 @@ def wake_parent(tx: Tx, child: StoredOrder, now: datetime) -> None:
 
 
 def wait_reason(tx: Tx, child: StoredOrder, now: datetime) -> str:
-    """Return why an order's parent or batch does not let it begin now; empty if it may."""
-    if child.request.get("last") and batch_store.has_work_before(tx, child, micros(now - FETCHED_WITHIN)):
-        return "The control plane runs in this guest, so the rest of its batch comes first."
+    """Return why an order's parent does not let it begin now; empty if it may."""
     parent = order_store.find(tx, parent_id) if (parent_id := _parent_id(child)) else None
     return "" if parent is None else order_kind.find(parent.kind).admit(tx, parent, child, now)
 

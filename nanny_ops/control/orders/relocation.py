@@ -6,7 +6,7 @@ from typing import Any
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders import lifecycle, order_kind
 from nanny_ops.control.orders.store import relocation_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.clock import micros
@@ -18,8 +18,8 @@ SWEEP = 200
 
 def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Pass waiting orders to the agent on their guest's new node; return those that had to be ended instead."""
-    ended = []
-    for order, node, located in relocation_store.list_misplaced(tx, SWEEP):
+    ended, kinds = [], [str(name) for name in order_kind.NAMES if order_kind.find(name).follows_guest]
+    for order, node, located in relocation_store.list_misplaced(tx, kinds, SWEEP):
         if located is None:
             ended.append(_lost(tx, order, node, now))
         else:
@@ -29,7 +29,7 @@ def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 def leave(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
     """Handle an order whose agent wants to start it; return its end if the guest is not on that node any more."""
-    for stray, node, located in relocation_store.list_misplaced(tx, 1, order.id):
+    for stray, node, located in relocation_store.list_misplaced(tx, [order.kind], 1, order.id):
         return _lost(tx, stray, node, now) if located is None else _follow(tx, stray, node, located, now)
     return None
 

@@ -1,5 +1,6 @@
 """Updates of agents: an order ends with the report of whichever version runs afterwards."""
 
+from dataclasses import asdict, dataclass
 from datetime import datetime
 from typing import Any
 
@@ -26,6 +27,25 @@ from nanny_ops.protocol.update import Update, UpdateRecord, UpdateRequest, Updat
 TARGET = "agent"
 
 
+@dataclass(frozen=True, kw_only=True)
+class UpdateSpec:
+    """The stored request of an update."""
+
+    release_id: str
+    version: str
+    sha256: str
+    size: int
+    force: bool
+    timeout_seconds: int
+
+
+@dataclass(frozen=True)
+class Running:
+    """The stored result of an update."""
+
+    version: str = ""
+
+
 class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
     """Updates of agents to a release."""
 
@@ -45,52 +65,51 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
         for other in order_store.open_of(tx, agent.id):
             if other.kind == self.name:
                 raise Conflict(f"The update {other.id} is {other.status}.", id=other.id, status=other.status)
-        spec = {
-            "release_id": release.id,
-            "version": release.version,
-            "sha256": release.sha256,
-            "size": release.size,
-            "force": request.force,
-            "timeout_seconds": request.timeout_seconds,
-        }
-        return Draft(target=TARGET, spec=spec)
+        spec = UpdateSpec(
+            release_id=release.id,
+            version=release.version,
+            sha256=release.sha256,
+            size=release.size,
+            force=request.force,
+            timeout_seconds=request.timeout_seconds,
+        )
+        return Draft(target=TARGET, spec=asdict(spec))
 
     def read_result(self, result: UpdateResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the version that runs after the update."""
         del succeeded
-        return {"version": plain(result.version)}
+        return asdict(Running(plain(result.version)))
 
     def to_record(self, order: StoredOrder) -> UpdateRecord:
         """Return an update as its agent gets it."""
+        spec = order.request_as(UpdateSpec)
         return UpdateRecord(
             id=order.id,
             agent_id=order.agent_id,
-            url=f"/api/releases/{order.request['release_id']}/archive",
+            url=f"/api/releases/{spec.release_id}/archive",
             status=order.status,
             expires_at=stamp(from_micros(order.expires_at)),
             created_at=stamp(from_micros(order.created_at)),
-            **order.request,
+            **vars(spec),
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
         """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
-        sent = msgspec.convert(record, UpdateRecord)
-        names = ("release_id", "version", "sha256", "size", "force", "timeout_seconds")
-        return {name: getattr(sent, name) for name in names}
+        return asdict(msgspec.convert(msgspec.convert(record, UpdateRecord), UpdateSpec, from_attributes=True))
 
     def to_response(self, order: StoredOrder) -> Update:
         """Return an update as the API shows it."""
-        spec = order.request
+        spec = order.request_as(UpdateSpec)
         return Update(
             id=order.id,
             agent_id=order.agent_id,
-            release_id=spec["release_id"],
-            version=spec["version"],
+            release_id=spec.release_id,
+            version=spec.version,
             status=order.status,
             outcome=order.outcome,
             reason=order.reason,
-            running_version=(order.result or {}).get("version", ""),
-            force=spec["force"],
+            running_version=order.result_as(Running).version,
+            force=spec.force,
             created_by=order.created_by,
             created_at=stamp(from_micros(order.created_at)),
             updated_at=stamp(from_micros(order.updated_at)),

@@ -3,9 +3,11 @@
 import uuid
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import Any
+
+import msgspec
 
 from nanny_ops.control.accounts import audit, request_key
 from nanny_ops.control.accounts.principal import Person
@@ -21,6 +23,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import options, unprotected
 from nanny_ops.control.patching.forecast import Forecast, Work
+from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.unprotected_store import of_parents
@@ -36,6 +39,16 @@ MAX_TARGETS = 1000
 CANCEL_BATCH = 100
 #: Targets that were picked one by one, by scope and target, each with the id of a dry run to follow or an empty string.
 Picked = Mapping[tuple[str, str], str]
+
+
+@dataclass(frozen=True)
+class Terms:
+    """The stored request of a batch."""
+
+    order: PatchTerms
+    select: Select
+    exclude: Select
+    warnings: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -123,7 +136,7 @@ def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
             lifecycle.create(tx, drafted, record)
     counts = {"placed": len(orders), "left_out": len(batch.skipped)}
     audit.note(tx, "batch.create", batch.id, now, batch.team_id, **counts)
-    _emit(tx, batch, "batch.placed", now, **counts, mode=batch.request["order"]["mode"])
+    _emit(tx, batch, "batch.placed", now, **counts, mode=msgspec.convert(batch.request, Terms).order.mode)
     return planned
 
 
@@ -188,7 +201,7 @@ def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) ->
         id=batch.id,
         dry=False,
         state="open" if is_open else "ended",
-        **_restore(batch.request),
+        **vars(msgspec.convert(batch.request, Terms)),
         placed=batch.placed,
         left_out=len(batch.skipped),
         summary=dict(sorted(summary.items())),
@@ -261,25 +274,14 @@ def _target(order: StoredOrder) -> BatchTarget:
         operation_id=order.id,
         agent_id=order.agent_id,
         target=order.target,
-        name=order.request.get("name", ""),
-        node=order.request.get("node", ""),
+        name=order.spec.name,
+        node=order.spec.node,
         status=order.status,
         outcome=order.outcome,
         reason=order.reason,
-        package_count=(order.result or {}).get("package_count"),
+        package_count=order.result_as(PatchSummary).package_count,
         unprotected=unprotected.cause_of(order),
     )
-
-
-def _restore(request: dict[str, Any]) -> dict[str, Any]:
-    order = {name: value for name, value in request["order"].items() if name not in {"hooks", "probes"}}
-    nested = {name: value for name, value in options.restored(request["order"]).items() if name in {"hooks", "probes"}}
-    return {
-        "order": PatchTerms(**order, **nested),
-        "select": Select(**request["select"]),
-        "exclude": Select(**request["exclude"]),
-        "warnings": request.get("warnings", []),
-    }
 
 
 def _team(person: Person, request: BatchRequest) -> str:

@@ -17,7 +17,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import options
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.support.validators import tags
@@ -65,7 +65,9 @@ def current(tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[StoredO
 
 def open_in(tx: Tx, team_id: str, rows: Sequence[HeldPackage]) -> list[StoredOrder]:
     """Return a team's open patches whose targets one of these exceptions applies to, oldest first."""
-    return [order for order, held in _matched(tx, order_store.open_patches(tx, team_id), {team_id: rows}) if held]
+    return [
+        order for order, held in _matched(tx, order_store.open_of_kind(tx, team_id, "patch"), {team_id: rows}) if held
+    ]
 
 
 def begin(tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
@@ -73,15 +75,14 @@ def begin(tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[S
 
     On PostgreSQL this locks the team's exceptions until the transaction ends.
     """
-    if order.kind != "patch":
-        return order, ""
     hold_store.lock(tx, order.team_id, shared=True)
     [fresh] = current(tx, [order], now)
     if amends or fresh.request == order.request:
         return fresh, ""
-    known = set(options.excluded(order.request))
-    missed = [hold for hold in options.holds(fresh.request) if hold.name not in known]
-    if not missed or order.request["mode"] == "dry-run":
+    sent = order.request_as(PatchSpec)
+    known = set(sent.excluded)
+    missed = [hold for hold in fresh.request_as(PatchSpec).holds if hold.name not in known]
+    if not missed or sent.mode == "dry-run":
         return order, ""
     reason = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"
     return order, f"{reason} This version of the agent cannot update the order; place it again."

@@ -13,7 +13,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import hold, options, package_pattern
+from nanny_ops.control.patching import hold, package_pattern
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.errors import NotFound, ValidationFailed
@@ -92,7 +93,7 @@ def reach(tx: Tx, row: HeldPackage, now: datetime) -> Reach:
     """Return the number of waiting orders that a change affects, and the running orders that it does not."""
     held = row.removed_at is None  # or it was removed; another exception may still hold the package back
     found = hold.current(tx, hold.open_in(tx, row.team_id, [row]), now)
-    matches = [(row.package in options.excluded(order.request)) == held for order in found]
+    matches = [(row.package in order.request_as(PatchSpec).excluded) == held for order in found]
     both = list(zip(found, matches, strict=True))
     waiting = [order for order, fits in both if fits and order.status != Status.RUNNING]
     return Reach(
@@ -194,7 +195,7 @@ def _emit(tx: Tx, row: HeldPackage, verb: str, now: datetime) -> None:
 
 
 def _unreached(order: StoredOrder) -> UnaffectedOrder:
-    mode = str(order.request["mode"])
+    mode = order.spec.mode
     return UnaffectedOrder(operation_id=order.id, agent_id=order.agent_id, target=order.target, mode=mode)
 
 

@@ -12,6 +12,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.spec import RebootSpec
 from nanny_ops.protocol.operation import Status
 
 #: An agent reports its kernel at its start, but that reading may arrive after the result of the reboot.
@@ -27,7 +28,7 @@ def expected(tx: Tx, agent: Agent) -> str:
 
 def verify(agent: Agent, reboot: StoredOrder | None) -> tuple[Literal["ok", "unknown", "failed"], str]:
     """Return whether a host runs the expected kernel after a reboot, and why not."""
-    if reboot is None or (wanted := reboot.request.get("kernel")) in (None, agent.kernel_version):
+    if reboot is None or (wanted := reboot.request_as(RebootSpec).kernel) in (None, agent.kernel_version):
         return "ok", ""
     if (agent.last_seen or 0) < (reboot.finished_at or 0) + REPORTED_WITHIN // timedelta(microseconds=1):
         return "unknown", f"It has not reported the kernel {wanted} yet."
@@ -41,6 +42,6 @@ def futile_reason(tx: Tx, patch: StoredOrder, report: Mapping[str, Any]) -> str:
         return ""
     filters = {"agent_id": patch.agent_id, "target": "host", "status": Status.COMPLETED.value}
     last, _ = order_store.page(tx, "reboot", [patch.team_id], 1, 0, **filters)
-    if not last or last[0].request.get("kernel") != newest:
+    if not last or last[0].request_as(RebootSpec).kernel != newest:
         return ""
     return f"Its last reboot started the kernel {running}, not {newest}, so it is not rebooted again. {REMEDY}"

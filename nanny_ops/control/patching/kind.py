@@ -11,18 +11,21 @@ import msgspec
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import guest_system, patch_status
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.orders import leases, order_service
+from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, waiting_for
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import hold, options, package_pattern, preview
-from nanny_ops.control.patching.store import hold_store, patch_store
+from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec, PatchSummary
+from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store.script_store import Script
@@ -32,7 +35,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
-from nanny_ops.protocol.operation import ENDED, Status
+from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,
     PackageChange,
@@ -40,25 +43,25 @@ from nanny_ops.protocol.patch import (
     PatchRecord,
     PatchRequest,
     PatchTerms,
-    ReplacedResult,
     ResultMetadata,
 )
 from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.realtime import PATCH_OPERATIONS
 
-#: Fields that are stored for every order, beside its options.
-SPEC_FIELDS = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
+#: An agent that has not fetched its order by then is taken to be away.
+FETCHED_WITHIN = timedelta(minutes=3)
 
 
 class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
-    """Patches of hosts and guests. Their results come with outputs; see ``services/result.py``."""
+    """Patches of hosts and guests. Their results come with outputs; see ``result.py``."""
 
     name = "patch"
     noun = "patch operation"
     request, result, response = PatchRequest, ResultMetadata, PatchOperation
     channel = PATCH_OPERATIONS
     lifetime = timedelta(seconds=DEFAULT_EXPIRY)
+    follows_guest = limited = True
 
     def apply_settings(self, request: PatchRequest, settings: Settings) -> PatchRequest:
         """Return a request with the configured number and age of snapshots to keep, unless it sets them."""
@@ -74,7 +77,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         held = hold.of(hold_store.active(tx, agent.team_id, micros(now)), agent, place, target.name)
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
-        spec = _without({**{name: getattr(request, name) for name in SPEC_FIELDS}, **options.to_stored(request)}, held)
+        spec = _without(
+            {**{name: getattr(request, name) for name in ALWAYS_STORED}, **options.to_stored(request)}, held
+        )
         if request.as_shown:
             spec["as_shown"] = request.as_shown
         if not supports(agent, ARGUMENT_LIST):
@@ -86,24 +91,17 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def to_record(self, order: StoredOrder) -> PatchRecord:
         """Return a patch as its agent gets it."""
-        spec = order.request
+        spec = order.request_as(PatchSpec)
         return PatchRecord(
             id=order.id,
             agent_id=order.agent_id,
-            mode=spec["mode"],
             script_id=order.script_id or "",
             script_url=f"/api/patches/{order.script_id}/script",
-            script_args=spec.get("script_args", ""),
             lxc_id=order.target.replace(":", "-") if order.target.startswith("lxc:") else "",
             vmid=str(order.vmid or ""),
             target=order.target,
-            dry_run_probes=spec.get("dry_run_probes", False),
-            holds=options.holds(spec),
-            **options.restored(spec),
-            exclude=options.excluded(spec),
-            only=spec.get("only", []),
-            security_only=spec.get("security_only", False),
-            timeout_seconds=spec["timeout_seconds"],
+            dry_run_probes=spec.dry_run_probes,
+            **spec.shown(),
             expires_at=stamp(from_micros(order.expires_at)),
             created_at=stamp(from_micros(order.created_at)),
             status=order.status,
@@ -112,7 +110,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
         """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
         sent = msgspec.convert(record, PatchRecord)
-        return {**{name: getattr(sent, name) for name in SPEC_FIELDS}, **options.to_stored(sent)}
+        return {**{name: getattr(sent, name) for name in ALWAYS_STORED}, **options.to_stored(sent)}
 
     def to_response(self, order: StoredOrder) -> PatchOperation:
         """Return a patch as the API shows it, without its packages."""
@@ -131,6 +129,45 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
         return replace(found, differences=preview.differences(tx, order, found))
 
+    def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
+        """Pass the order on if its guest has moved since the last sweep."""
+        return relocation.leave(tx, order, now) if order.vmid else None
+
+    def wait_reason(self, tx: Tx, order: StoredOrder, now: datetime) -> str:
+        """Hold the patch of the control plane's own guest back until the rest of its batch is done."""
+        if order.request_as(PatchSpec).last and batch_store.has_work_before(tx, order, micros(now - FETCHED_WITHIN)):
+            return "The control plane runs in this guest, so the rest of its batch comes first."
+        return ""
+
+    def protected_on(self, order: StoredOrder) -> set[str] | None:
+        """Return the storage for a new backup, if the order names one."""
+        spec = order.request_as(PatchSpec)
+        return None if spec.protect == "none" or order.vmid is None else {spec.backup_storage} - {""}
+
+    def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
+        """Store the holds that apply now."""
+        return hold.begin(tx, order, now, amends=amends)
+
+    def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
+        """Add the packages that are excluded now."""
+        return replace(answer, exclude=order.request_as(PatchSpec).excluded)
+
+    def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
+        """Emit a last line of output that has no newline, such as a prompt."""
+        if order.started_at is not None:
+            event_store.emit_rest_of_outputs(tx, order, micros(now))
+        return super().on_expiry(tx, order, now)
+
+    def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Ask for an inventory if the guest may have been started or stopped; else it would lag for minutes."""
+        rolled_back = order.outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
+        if order.vmid and order.started_at and (rolled_back or order.request_as(PatchSpec).start_stopped):
+            query_service.ask(tx, [order.agent_id], "proxmox", now)
+
+    def end_detail(self, order: StoredOrder) -> dict[str, Any]:
+        """Mark a patch that ran without its protection."""
+        return {"unprotected": 1} if order.result_as(PatchSummary).unprotected else {}
+
 
 KIND = PatchKind()
 
@@ -140,27 +177,26 @@ def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> StoredO
 
     Raises NotFound, Forbidden, and Conflict while it is open: an open order must be cancelled first.
     """
-    operation = order_service.get(tx, person, operation_id, KIND.name)
-    person.require(operation.team_id, "operator", "patch")
-    if Status(operation.status) not in ENDED:
+    order = order_service.get(tx, person, operation_id, KIND.name)
+    person.require(order.team_id, "operator", "patch")
+    if Status(order.status) not in ENDED:
         raise Conflict(
-            f"The operation is {operation.status}; cancel it before its target is released.", status=operation.status
+            f"The operation is {order.status}; cancel it before its target is released.", status=order.status
         )
-    if operation.held_until is None:
-        return operation
-    leases.release(tx, operation, now)
-    about = {"agent": operation.agent_id, "target": operation.target}
-    audit.note(tx, "patch.release", operation.id, now, operation.team_id, **about)
-    return replace(operation, held_until=None)
+    if order.held_until is None:
+        return order
+    leases.release(tx, order, now)
+    about = {"agent": order.agent_id, "target": order.target}
+    audit.note(tx, "patch.release", order.id, now, order.team_id, **about)
+    return replace(order, held_until=None)
 
 
 def to_response(order: StoredOrder, packages: list[PackageChange] | None = None) -> PatchOperation:
     """Return an operation as the API shows it."""
-    spec, result = order.request, order.result or {}
+    spec, result = order.request_as(PatchSpec), order.result_as(PatchSummary)
     return PatchOperation(
         id=order.id,
         agent_id=order.agent_id,
-        mode=spec["mode"],
         status=order.status,
         outcome=order.outcome,
         reason=order.reason,
@@ -169,15 +205,9 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         vmid=str(order.vmid or ""),
         script_id=order.script_id or "",
         script_url=f"/api/patches/{order.script_id}/script",
-        script_args=spec["script_args"],
-        **options.restored(spec),
-        exclude=options.excluded(spec),
-        holds=options.holds(spec),
-        only=spec["only"],
-        security_only=spec["security_only"],
-        timeout_seconds=spec["timeout_seconds"],
+        **spec.shown(),
         created_by=order.created_by,
-        as_shown=spec.get("as_shown", ""),
+        as_shown=spec.as_shown,
         batch_id=order.batch_id or "",
         created_at=stamp(from_micros(order.created_at)),
         updated_at=stamp(from_micros(order.updated_at)),
@@ -188,15 +218,9 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         waiting_for=waiting_for(order),
         silent_since=stamp_micros(order.silent_at) if order.status == Status.RUNNING else None,
         holds_until=stamp_micros(order.held_until),
-        duration=result.get("duration"),
-        exit_code=result.get("exit_code"),
-        stdout_truncated=result.get("stdout_truncated", False),
-        stderr_truncated=result.get("stderr_truncated", False),
-        package_count=result.get("package_count"),
+        **vars(result),
         package_list=packages,
         outputs_dropped_at=stamp_micros(order.outputs_dropped_at),
-        unprotected=result.get("unprotected", ""),
-        history=[ReplacedResult(**past) for past in result.get("history", [])],
     )
 
 

@@ -7,9 +7,12 @@ from dataclasses import asdict, replace
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
+import msgspec
+
 from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.example_address import WHY, is_example
@@ -19,8 +22,6 @@ from nanny_ops.protocol.patch_order import (
     OPTIONS,
     SNAPSHOT_HOURS,
     SNAPSHOT_KEEP,
-    Hold,
-    Hook,
     PatchOptions,
     option_argv,
 )
@@ -84,18 +85,9 @@ def require_support(agent: Agent, options: PatchOptions, target: str) -> None:
 
 def script_arguments(spec: Mapping[str, Any]) -> list[str]:
     """Return the arguments of a patch script, beside the mode."""
-    record = PatchRecord(
-        id="",
-        agent_id="",
-        mode="apply",
-        script_id="",
-        script_url="",
-        exclude=excluded(dict(spec)),
-        only=spec.get("only", []),
-        security_only=spec.get("security_only", False),
-        **{name: spec[name] for name in OPTIONS if name in spec},
-    )
-    return script_argv(record, shlex.split(spec.get("script_args", "")))
+    found = msgspec.convert(spec, PatchSpec)
+    record = PatchRecord(id="", agent_id="", script_id="", script_url="", **found.shown())
+    return script_argv(record, shlex.split(found.script_args))
 
 
 def require_one_argument(spec: Mapping[str, Any]) -> None:
@@ -122,25 +114,6 @@ def to_stored(options: PatchOptions) -> dict[str, Any]:
     for hook in kept.get("hooks", ()):
         hook["script_url"] = f"/api/patches/{hook['script_id']}/script"
     return kept
-
-
-def restored(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """Return stored options as fields of a record."""
-    found = {name: spec[name] for name in OPTIONS if name in spec}
-    found["hooks"] = [Hook(**item) for item in spec.get("hooks", ())]
-    found["probes"] = [Probe(**item) for item in spec.get("probes", ())]
-    return found
-
-
-def holds(spec: Mapping[str, Any]) -> list[Hold]:
-    """Return the stored holds."""
-    return [Hold(**item) for item in spec.get("holds", ())]
-
-
-def excluded(spec: Mapping[str, Any]) -> list[str]:
-    """Return the packages that an order excludes: those that a user named, then those that are held."""
-    named: list[str] = spec.get("exclude", [])
-    return [*named, *(item["name"] for item in spec.get("holds", ()) if item["name"] not in named)]
 
 
 def _differs(options: PatchOptions) -> bool:

@@ -11,8 +11,8 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.agent_service import health
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import options
 from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import micros, stamp_micros
@@ -56,7 +56,7 @@ def remember(
     """
     if order.target != "host":
         package_store.adopt(tx, order.agent_id, order.target)
-    planned, undone = order.request.get("mode") == "dry-run", bool(report and report.rolled_back)
+    planned, undone = order.spec.mode == "dry-run", bool(report and report.rolled_back)
     completed = order.status == Status.COMPLETED and changes is not None
     # The list of an apply that failed otherwise may name packages that are half installed.
     reliable = completed or planned or undone or order.outcome == Outcome.PARTIAL
@@ -74,7 +74,7 @@ def remember(
     package_store.drop(tx, order.agent_id, order.target, listed.keys() - rows.keys() if installed else ())
     package_store.remember(tx, rows.values())
     if completed and planned and covers_all_packages(order):
-        excluded = options.excluded(order.request)  # not every script reports what it has left
+        excluded = order.request_as(PatchSpec).excluded  # not every script reports what it has left
         settled = [
             row for name, row in before.items() if not (name in listed or name in rows or first_match(name, excluded))
         ]
@@ -206,5 +206,5 @@ def _row(
 
 def covers_all_packages(order: StoredOrder) -> bool:
     """Check whether the order covered all packages; if not, a missing package means nothing."""
-    spec = order.request
-    return not (spec.get("only") or spec.get("security_only"))
+    spec = order.request_as(PatchSpec)
+    return not (spec.only or spec.security_only)

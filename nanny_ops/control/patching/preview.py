@@ -12,8 +12,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import options
 from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -57,13 +57,10 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
     dry = order_service.get(tx, person, request.as_shown, "patch")
     if (dry.agent_id, dry.target) != (request.agent_id, target):
         raise Conflict(f"{dry.id} was for {dry.target} of {dry.agent_id}; order a dry run of this target first.")
-    if dry.request["mode"] != "dry-run" or dry.status != Status.COMPLETED:
+    if dry.spec.mode != "dry-run" or dry.status != Status.COMPLETED:
         raise Conflict(f"{dry.id} is not a successful dry run; order one first.", status=dry.status)
-    requested = dry.request
-    reported = options.restored(requested)
-    taken = {
-        name: requested.get(name, reported.get(name, default[name])) for name in INHERITED_FIELDS if name != "only"
-    }
+    shown = dry.request_as(PatchSpec)
+    taken = {name: getattr(shown, name) for name in INHERITED_FIELDS if name != "script_id"}
     script = scripts.named(tx, dry.script_id or "", [dry.team_id])
     following = {"remove"} if script.name in RPM_MANAGERS else {"install", "remove"}
     chosen = [change for change in patch_store.changes_of(tx, dry.id) if change.action not in following]

@@ -5,7 +5,7 @@ and where no agent can remove it.
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
@@ -49,6 +49,22 @@ HOUR = 3600 * 1_000_000
 STATE_BY_RESULT = {"removed": "removed", "gone": "gone"}
 
 
+@dataclass(frozen=True, kw_only=True)
+class PruneSpec:
+    """The stored request of a removal; ``name`` is the guest's."""
+
+    snapshots: list[Doomed]
+    timeout_seconds: int
+    name: str = ""
+
+
+@dataclass(frozen=True)
+class Removed:
+    """The stored result of a removal."""
+
+    removals: list[Removal] = field(default_factory=list)
+
+
 class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     """Removal of snapshots of one guest. One request may create many orders, so they are placed by :func:`place`."""
 
@@ -56,6 +72,7 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     noun = "removal of snapshots"
     request, result, response = PruneRequest, PruneResult, Prune
     channel = PRUNE_OPERATIONS
+    follows_guest = True
     placed_by = "POST /api/prunes or 'nanny-ops snapshot prune'"
     uncancellable = "The agent has started to remove them; the order can no longer be cancelled."
 
@@ -64,21 +81,22 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
         del succeeded
         return {"removals": [asdict(removal) for removal in _plain(result)]}
 
-    def on_end(self, tx: Tx, order: StoredOrder, result: PruneResult, now: datetime) -> None:
+    def on_result(self, tx: Tx, order: StoredOrder, result: PruneResult, now: datetime) -> None:
         """Store the outcome for each snapshot, with the reason if it was not removed."""
         _store_outcomes(tx, order, _plain(result), now)
 
     def to_record(self, order: StoredOrder) -> PruneRecord:
         """Return an order as its agent gets it."""
+        spec = order.request_as(PruneSpec)
         return PruneRecord(
             id=order.id,
             agent_id=order.agent_id,
             lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
             vmid=str(order.vmid),
             target=order.target,
-            snapshots=[Doomed(**snapshot) for snapshot in order.request["snapshots"]],
+            snapshots=spec.snapshots,
             status=order.status,
-            timeout_seconds=order.request["timeout_seconds"],
+            timeout_seconds=spec.timeout_seconds,
             expires_at=stamp(from_micros(order.expires_at)),
             created_at=stamp(from_micros(order.created_at)),
         )
@@ -90,18 +108,18 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
 
     def to_response(self, order: StoredOrder) -> Prune:
         """Return an order as the API shows it."""
-        spec, result = order.request, order.result or {}
+        spec = order.request_as(PruneSpec)
         return Prune(
             id=order.id,
             agent_id=order.agent_id,
             target=order.target,
             vmid=str(order.vmid),
-            guest=spec.get("name", ""),
+            guest=spec.name,
             status=order.status,
             outcome=order.outcome,
             reason=order.reason,
-            snapshots=[snapshot["name"] for snapshot in spec["snapshots"]],
-            removals=[Removal(**removal) for removal in result.get("removals", ())],
+            snapshots=[snapshot.name for snapshot in spec.snapshots],
+            removals=order.result_as(Removed).removals,
             created_by=order.created_by,
             created_at=stamp(from_micros(order.created_at)),
             updated_at=stamp(from_micros(order.updated_at)),
@@ -300,7 +318,7 @@ def _plain(result: PruneResult) -> list[Removal]:
 def _store_outcomes(tx: Tx, order: StoredOrder, removals: Iterable[Removal], now: datetime) -> None:
     """Store the outcome for each named snapshot, with the reason if it was not removed."""
     scope, _ = patch_status.place(tx, order)
-    named = {removal["name"] for removal in order.request["snapshots"]}
+    named = {snapshot.name for snapshot in order.request_as(PruneSpec).snapshots}
     for removal in removals:
         row = (
             snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", removal.name)

@@ -10,6 +10,7 @@ import msgspec
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.capability import VM_REBOOT, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -19,16 +20,26 @@ from nanny_ops.control.orders.store import lease_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import kernel
+from nanny_ops.control.patching.spec import RebootProof, RebootSpec
 from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
 from nanny_ops.protocol.feature import REBOOT
+from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.realtime import REBOOT_OPERATIONS
 from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, RebootResult
 
 UNSUPPORTED = "The agent on {} (version {}) does not support reboots; update it."
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
+UNCONFIRMED_REBOOT = (
+    "The agent acknowledged the reboot, and no report has shown in time that the target restarted; it is unknown "
+    "whether it did. A report of the next hour that shows it is still accepted."
+)
+UNREPORTED = (
+    "The agent began the reboot and did not report again in time; its outcome is unknown. A late result is "
+    "still accepted."
+)
 
 
 class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
@@ -40,6 +51,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
     channel = REBOOT_OPERATIONS
     lifetime = timedelta(hours=1)
     uncancellable = "The agent has started this reboot; it can no longer be cancelled."
+    outlives_expiry = reports_without_claim = False
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: RebootRequest, now: datetime) -> Draft:
         """Check a request and return its draft. Raises Conflict, ValidationFailed."""
@@ -64,6 +76,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
 
     def to_record(self, order: StoredOrder) -> RebootRecord:
         """Return a reboot as its agent gets it."""
+        spec = order.request_as(RebootSpec)
         return RebootRecord(
             id=order.id,
             agent_id=order.agent_id,
@@ -71,16 +84,16 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             vmid=str(order.vmid or ""),
             target=order.target,
             expires_at=stamp(from_micros(order.expires_at)),
-            reason=order.request["reason"],
+            reason=spec.reason,
             requested_at=stamp(from_micros(order.created_at)),
             status=order.status,
-            timeout_seconds=order.request["timeout_seconds"],
+            timeout_seconds=spec.timeout_seconds,
             acknowledged_at=stamp_micros(order.started_at) or "",
             completed_at=stamp_micros(order.finished_at) or "",
             error_message=order.reason,
-            keep_quorum=order.request.get("keep_quorum", False),
-            allow_quorum_loss=order.request.get("allow_quorum_loss", False),
-            force=order.request.get("force", False),
+            keep_quorum=spec.keep_quorum,
+            allow_quorum_loss=spec.allow_quorum_loss,
+            force=spec.force,
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
@@ -90,7 +103,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
 
     def to_response(self, order: StoredOrder) -> Reboot:
         """Return a reboot as the API shows it."""
-        result = order.result or {}
+        spec, proof = order.request_as(RebootSpec), order.result_as(RebootProof)
         return Reboot(
             id=order.id,
             agent_id=order.agent_id,
@@ -99,19 +112,30 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             vmid=str(order.vmid or ""),
             status=order.status,
             outcome=order.outcome,
-            reason=order.request["reason"],
+            reason=spec.reason,
             explanation=order.reason,
-            timeout_seconds=order.request["timeout_seconds"],
+            timeout_seconds=spec.timeout_seconds,
             created_by=order.created_by,
             created_at=stamp(from_micros(order.created_at)),
             updated_at=stamp(from_micros(order.updated_at)),
             expires_at=stamp(from_micros(order.expires_at)),
             acknowledged_at=stamp_micros(order.started_at),
             finished_at=stamp_micros(order.finished_at),
-            before=result.get("before", ""),
-            after=result.get("after", ""),
-            force=order.request.get("force", False),
+            before=proof.before,
+            after=proof.after,
+            force=spec.force,
         )
+
+    def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
+        """Return that the outcome of a reboot that has begun is unknown."""
+        if order.status != Status.RUNNING:
+            return super().on_expiry(tx, order, now)
+        return Outcome.UNKNOWN, UNREPORTED if order.claim else UNCONFIRMED_REBOOT
+
+    def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Ask for an inventory after the reboot of a guest; else it would lag for minutes."""
+        if order.vmid and order.started_at:
+            query_service.ask(tx, [order.agent_id], "proxmox", now)
 
 
 KIND = RebootKind()

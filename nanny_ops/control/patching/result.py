@@ -17,6 +17,7 @@ from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package, unprotected
 from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, NotFound, OperationMismatch, ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
@@ -157,7 +158,7 @@ def ingest(
     missing package means nothing.
     """
     order = expected(tx, agent, operation_id)
-    held = (order.result or {}).get("receipt")
+    held = order.receipt
     if held == receipt:
         return Ingested(order, "Patch results uploaded successfully", counts=True)
     leases.check(order, metadata.lease, metadata.claim)
@@ -265,7 +266,7 @@ def _plain(change: PackageChange) -> PackageChange:
 
 def _clean_report(report: PatchReport, order: StoredOrder) -> dict[str, Any]:
     """Return a report ready to store; scripts know only exclusions, the order knows which of them are exceptions."""
-    held = {hold["name"]: hold["reason"] for hold in order.request.get("holds", ())}
+    held = {hold.name: hold.reason for hold in order.request_as(PatchSpec).holds}
     left = [
         replace(package, why=EXCEPTION, reason=held[pattern])
         if package.why == EXCLUDED and (pattern := first_match(package.name, held))

@@ -15,6 +15,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import batches, preview
 from nanny_ops.control.patching.batches import MAX_TARGETS, Picked
 from nanny_ops.control.patching.forecast import Forecast, Work
+from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, review_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -76,7 +77,7 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> P
         raise Conflict("You have changed the exclusions. Repeat the dry run to see their effect; nothing was ordered.")
     if len(completed) != seen:
         raise Conflict("Another result has arrived. Review the packages again; nothing was ordered.")
-    idle = {order.id for order in completed if not (order.result or {}).get("package_count")}
+    idle = {order.id for order in completed if not order.result_as(PatchSummary).package_count}
     if len(idle) == len(completed):
         raise Conflict("The dry run shows nothing to install.")
     # A target whose dry run failed is kept, so that it is listed as skipped.
@@ -88,7 +89,9 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> P
 def propose_protection(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime) -> tuple[Protect, list[str]]:
     """Return the protection that the review of an ended dry run proposes, and what would not work with it."""
     shown = batches.to_response(batch, [])
-    due = [order for order in orders if order.status == Status.COMPLETED and (order.result or {}).get("package_count")]
+    due = [
+        order for order in orders if order.status == Status.COMPLETED and order.result_as(PatchSummary).package_count
+    ]
     usual: Protect = "prefer-snapshot" if any(order.vmid for order in orders) else "none"
     terms = replace(shown.order, mode="apply", protect=usual if shown.order.protect == "none" else shown.order.protect)
     if shown.order.mode != "dry-run" or not due or any(order.status in OPEN for order in orders):
@@ -103,7 +106,7 @@ def count_skipped(tx: Tx, orders: Sequence[StoredOrder]) -> list[tuple[tuple[str
 
     A patch with ``as_shown`` handles only the packages that were shown, so those that its dry run skipped count too.
     """
-    pairs = [(order.request.get("as_shown", ""), order.id) for order in orders if order.result is not None]
+    pairs = [(order.request_as(PatchSpec).as_shown, order.id) for order in orders if order.result is not None]
     reports = review_store.skipped_packages(tx, {key for pair in pairs for key in pair})
     counts: Counter[tuple[str, str, str]] = Counter()
     for pair in pairs:

@@ -51,7 +51,8 @@ class RolloutKind(OrderKind[RolloutRequest, OrderResult, Order]):
 
     def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Name the rollout in place of an agent."""
-        detail = {"name": order.request["name"], "mode": order.request["policy"]["mode"]}
+        request = order.request_as(RolloutRequest)
+        detail = {"name": request.name, "mode": request.policy.mode}
         return f"rollout.{verb}", detail | ({"outcome": order.outcome} if verb == "end" else {})
 
 

@@ -10,8 +10,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import options, preview
+from nanny_ops.control.patching import preview
 from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
@@ -59,7 +60,7 @@ def restrict(tx: Tx, child: StoredOrder, packages: list[dict[str, Any]] | None) 
     """Return a patch that upgrades only the packages of an approved plan, as far as its script can choose."""
     if packages is None:
         return child
-    excluded = set(options.excluded(child.request))
+    excluded = set(child.request_as(PatchSpec).excluded)
     script = scripts.named(tx, child.script_id or "", [child.team_id]).name
     chosen = [item["name"] for item in packages if item["old_version"] or script in preview.RPM_MANAGERS]
     names = [name for name in chosen if not first_match(name, excluded)]

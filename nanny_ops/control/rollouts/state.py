@@ -6,8 +6,6 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Self
 
-import msgspec
-
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.orders import lifecycle
@@ -22,9 +20,16 @@ from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutState
 
 
+@dataclass(frozen=True)
+class Origin:
+    """What is stored with the request of a rollout: the one whose failed targets it tries again, if any."""
+
+    retry_of: str = ""
+
+
 def request_of(order: StoredOrder) -> RolloutRequest:
     """Return the request of a rollout."""
-    return msgspec.convert(order.request, RolloutRequest)
+    return order.request_as(RolloutRequest)
 
 
 def summary(counts: Counter[str]) -> str:
@@ -113,7 +118,7 @@ class Run:
     def current_plan(self) -> rollout_plan.Plan:
         """Plan again; it only reads, and needs no lock."""
         touched = any(ring["started"] or ring["skipped"] for ring in self.progress.rings)
-        reselect = not touched and "retry_of" not in self.order.request
+        reselect = not touched and not self.order.request_as(Origin).retry_of
         return rollout_plan.replan(self.tx, self.progress, self.request, self.now, reselect=reselect)
 
     def refresh_plan(self) -> bool:

@@ -49,11 +49,11 @@ def admit(run: Run, child: StoredOrder) -> str:
     if run.progress.state not in ACTIVE:
         return f"Its rollout is {run.progress.state.replace('_', ' ')}."
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    if current is None or run.now + timedelta(seconds=child.request["estimate_seconds"]) > current.end:
+    if current is None or run.now + timedelta(seconds=child.spec.estimate_seconds) > current.end:
         return "It is not expected to end inside the window."
     if rollout_store.has_unseen_failure(run.tx, run.progress):
         return "Its rollout has not evaluated a failure yet."
-    if child.request.get("mode") == "dry-run" or (agent := agent_store.find(run.tx, child.agent_id)) is None:
+    if child.spec.mode == "dry-run" or (agent := agent_store.find(run.tx, child.agent_id)) is None:
         return ""
     fleet = Availability(run.tx, child.team_id, run.request.service_tags, run.now, placed=False)
     machine = fleet.find((agent.cluster_pk or agent.id, child.target if child.vmid else host_key(agent.id)))

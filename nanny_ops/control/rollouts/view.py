@@ -127,7 +127,7 @@ def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
 
 
 def _unprotected(tx: Tx, order: StoredOrder) -> list[StoredOrder]:
-    return [] if order.request["policy"].get("protect", "none") == "none" else unprotected.of_parent(tx, order.id)
+    return [] if request_of(order).policy.protect == "none" else unprotected.of_parent(tx, order.id)
 
 
 def _ring_state(progress: Progress, number: int) -> RingState:

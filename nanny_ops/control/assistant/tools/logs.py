@@ -90,7 +90,7 @@ def _fields(line: str) -> tuple[str | None, str, str]:
 def _output(view: FleetView, order_id: str) -> str:
     """Return the end of an order's outputs. Raises NotFound, Forbidden."""
     found, parts = output.readable(view.tx, view.person, order_id, "patch", "analysis", view.now), []
-    outputs, receipt = Outputs(view.settings.data_dir), (found.result or {}).get("receipt")
+    outputs, receipt = Outputs(view.settings.data_dir), found.receipt
     for stream, size in outputs.sizes(found.id, receipt).items():
         if file := outputs.open(found.id, receipt, stream):
             with file:

@@ -70,7 +70,7 @@ async def read_progress(visit: Visit, order: StoredOrder) -> Progress:
 
 
 async def _read_tail(visit: Visit, order: StoredOrder, stream: Stream) -> Tail:
-    sizes = await asyncio.to_thread(outputs_of(visit.control).sizes, order.id, (order.result or {}).get("receipt"))
+    sizes = await asyncio.to_thread(outputs_of(visit.control).sizes, order.id, order.receipt)
     offset = max(0, sizes[stream] - TAIL)
     get = output_api.get_patch_stdout if stream == "stdout" else output_api.get_patch_stderr
     response = await get(order.id, visit.person, visit.control, offset)

@@ -1,4 +1,4 @@
-"""Running and waiting patches of one cluster, or of one standalone host."""
+"""Running and waiting orders of one cluster, or of one standalone host."""
 
 from sqlalchemy import bindparam, func
 
@@ -10,11 +10,11 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 #: Maximum waiting orders that are considered; later ones wait for these in any case.
 MAX_QUEUED = 500
 #: Built once, since each claim uses them.
-_PATCHES = WITH_AGENT.where(
-    func.coalesce(agents.c.cluster_pk, agents.c.id) == bindparam("scope"), operations.c.kind == "patch"
+_OF_KIND = WITH_AGENT.where(
+    func.coalesce(agents.c.cluster_pk, agents.c.id) == bindparam("scope"), operations.c.kind == bindparam("kind")
 )
-_RUNNING = _PATCHES.where(HOLDS)
-_QUEUED = _PATCHES.where(WAITS).order_by(operations.c.created_at, operations.c.id).limit(MAX_QUEUED)
+_RUNNING = _OF_KIND.where(HOLDS)
+_QUEUED = _OF_KIND.where(WAITS).order_by(operations.c.created_at, operations.c.id).limit(MAX_QUEUED)
 
 
 def scope_of(tx: Tx, agent_id: str) -> str:
@@ -22,12 +22,15 @@ def scope_of(tx: Tx, agent_id: str) -> str:
     return tx.connection.execute(CLUSTER_OF, {"agent": agent_id}).scalar() or agent_id
 
 
-def running(tx: Tx, scope: str, now: int) -> list[StoredOrder]:
-    """Return the patches for which a target is held."""
-    return [StoredOrder(**row._mapping) for row in tx.connection.execute(_RUNNING, {"scope": scope, "now": now})]
+def running(tx: Tx, scope: str, kind: str, now: int) -> list[StoredOrder]:
+    """Return the orders of a kind for which a target is held."""
+    return [
+        StoredOrder(**row._mapping)
+        for row in tx.connection.execute(_RUNNING, {"scope": scope, "kind": kind, "now": now})
+    ]
 
 
-def list_queued(tx: Tx, scope: str, now: int, queued_since: int) -> list[StoredOrder]:
-    """Return the patches that have asked to start since an instant and must wait, the oldest first."""
-    rows = tx.connection.execute(_QUEUED, {"scope": scope, "now": now, "since": queued_since})
+def list_queued(tx: Tx, scope: str, kind: str, now: int, queued_since: int) -> list[StoredOrder]:
+    """Return the orders of a kind that have asked to start since an instant and must wait, the oldest first."""
+    rows = tx.connection.execute(_QUEUED, {"scope": scope, "kind": kind, "now": now, "since": queued_since})
     return [StoredOrder(**row._mapping) for row in rows]

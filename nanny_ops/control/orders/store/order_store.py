@@ -1,16 +1,18 @@
-"""Operations of every kind."""
+"""Orders of every kind, in the table ``operations``."""
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any, get_args
+from typing import Any, TypeVar, get_args
 
+import msgspec
 from sqlalchemy import ColumnElement, Executable, Row, bindparam, func, insert, or_, select, text, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.protocol.operation import OPEN, AnyKind
 
+T = TypeVar("T")
 #: The expiry of orders that do not expire: the year 9999.
 NEVER = 253_370_764_800_000_000
 #: Prefixes of ids, for kinds where that is not their name.
@@ -41,9 +43,33 @@ OVERDUE = (
 )
 
 
+@dataclass(frozen=True, kw_only=True)
+class CommonSpec:
+    """What can be read from the request of an order of any kind; a kind that lacks a field has its default."""
+
+    #: Which variant of its kind it is, such as ``dry-run`` or ``evacuate``.
+    mode: str = ""
+    action: str = ""
+    timeout_seconds: int = 0
+    args: list[str] = field(default_factory=list)
+    #: What its batch or parent calls the target, the target's node, and how long the parent expects it to run.
+    name: str = ""
+    node: str = ""
+    estimate_seconds: int = 0
+
+
+@dataclass(frozen=True)
+class _Outputs:
+    receipt: str | None = None
+
+
 @dataclass(frozen=True)
 class StoredOrder:
-    """An order. ``target`` is ``host``, a guest such as ``lxc:101``, or ``fleet``, for which ``agent_id`` is empty."""
+    """An order. ``target`` is ``host``, a guest such as ``lxc:101``, or ``fleet``, for which ``agent_id`` is empty.
+
+    ``request`` and ``result`` are JSON as stored, which the API shows unchanged. Read them as the records of their
+    kind, in which every field that an earlier release did not store has a default.
+    """
 
     id: str
     team_id: str
@@ -75,6 +101,24 @@ class StoredOrder:
     batch_id: str | None = None
     outputs_dropped_at: int | None = None
 
+    @property
+    def spec(self) -> CommonSpec:
+        """Return the fields of the request that do not depend on the kind."""
+        return self.request_as(CommonSpec)
+
+    @property
+    def receipt(self) -> str | None:
+        """Return the name under which the outputs of its result are stored, if it has any."""
+        return self.result_as(_Outputs).receipt
+
+    def request_as(self, record: type[T]) -> T:
+        """Return the request as a record."""
+        return msgspec.convert(self.request, record)
+
+    def result_as(self, record: type[T]) -> T:
+        """Return the result as a record, which has only defaults while there is no result."""
+        return msgspec.convert(self.result or {}, record)
+
 
 def add(tx: Tx, order: StoredOrder) -> None:
     """Write a new operation."""
@@ -84,17 +128,17 @@ def add(tx: Tx, order: StoredOrder) -> None:
 def get(tx: Tx, operation_id: str, kind: str | None, teams: Collection[str]) -> StoredOrder | None:
     """Find an operation of these teams, of one kind or of any."""
     query = tx.held(OF_TEAMS if kind is None else OF_KIND)
-    return _operation(tx.connection.execute(query, {"id": operation_id, "teams": list(teams), "kind": kind}).first())
+    return _order(tx.connection.execute(query, {"id": operation_id, "teams": list(teams), "kind": kind}).first())
 
 
 def of_agent(tx: Tx, operation_id: str, agent_id: str) -> StoredOrder | None:
     """Find an operation of an agent."""
-    return _operation(tx.connection.execute(tx.held(OF_AGENT), {"id": operation_id, "agent": agent_id}).first())
+    return _order(tx.connection.execute(tx.held(OF_AGENT), {"id": operation_id, "agent": agent_id}).first())
 
 
 def find(tx: Tx, operation_id: str) -> StoredOrder | None:
     """Find an operation of anybody: only to distinguish a foreign order from an unknown id."""
-    return _operation(tx.connection.execute(BY_ID, {"id": operation_id}).first())
+    return _order(tx.connection.execute(BY_ID, {"id": operation_id}).first())
 
 
 def get_many(tx: Tx, ids: Collection[str]) -> dict[str, StoredOrder]:
@@ -116,9 +160,9 @@ def open_by_agent(tx: Tx, agent_ids: Collection[str]) -> dict[str, list[StoredOr
     return found
 
 
-def open_patches(tx: Tx, team_id: str) -> list[StoredOrder]:
-    """Return a team's patches that have not ended, oldest first."""
-    chosen = (operations.c.team_id == team_id) & (operations.c.kind == "patch") & operations.c.status.in_(OPEN)
+def open_of_kind(tx: Tx, team_id: str, kind: str) -> list[StoredOrder]:
+    """Return a team's orders of a kind that have not ended, oldest first."""
+    chosen = (operations.c.team_id == team_id) & (operations.c.kind == kind) & operations.c.status.in_(OPEN)
     rows = tx.connection.execute(select(operations).where(chosen).order_by(operations.c.created_at, operations.c.id))
     return [StoredOrder(**row._mapping) for row in rows]
 
@@ -127,7 +171,7 @@ def by_request_key(tx: Tx, key: str, since: int) -> StoredOrder | None:
     """Find the newest operation with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
-    return _operation(tx.connection.execute(BY_REQUEST_KEY, {"key": key, "since": since}).first())
+    return _order(tx.connection.execute(BY_REQUEST_KEY, {"key": key, "since": since}).first())
 
 
 def page(
@@ -172,5 +216,5 @@ def _update_statement(names: tuple[str, ...]) -> Executable:
     return statement.values({name: bindparam(f"new_{name}") for name in names})
 
 
-def _operation(row: Row[Any] | None) -> StoredOrder | None:
+def _order(row: Row[Any] | None) -> StoredOrder | None:
     return None if row is None else StoredOrder(**row._mapping)

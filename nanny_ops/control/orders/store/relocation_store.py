@@ -17,7 +17,7 @@ _MISPLACED = (
     .join(agents, agents.c.id == operations.c.agent_id)
     .join(reporters, reporters.c.agent_id == agents.c.id)
     .join(guests, (guests.c.scope == _SCOPE) & (guests.c.vmid == operations.c.vmid))
-    .where(operations.c.kind.in_(("patch", "prune")) & operations.c.status.in_(NOT_STARTED))
+    .where(operations.c.kind.in_(bindparam("kinds", expanding=True)) & operations.c.status.in_(NOT_STARTED))
     .where(or_(guests.c.gone_at.is_not(None), _MOVED))
     .order_by(operations.c.created_at, operations.c.id)
     .limit(bindparam("most"))
@@ -25,7 +25,9 @@ _MISPLACED = (
 _ONE_MISPLACED = _MISPLACED.where(operations.c.id == bindparam("id"))
 
 
-def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[StoredOrder, str, str | None]]:
+def list_misplaced(
+    tx: Tx, kinds: list[str], limit: int, operation_id: str = ""
+) -> list[tuple[StoredOrder, str, str | None]]:
     """Return such orders, oldest first, with the guest's node (empty if the guest is gone) and the agent there, if any.
 
     With ``operation_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
@@ -34,7 +36,7 @@ def list_misplaced(tx: Tx, limit: int, operation_id: str = "") -> list[tuple[Sto
     found = _ONE_MISPLACED if operation_id else _MISPLACED
     strays = []
     for row in tx.connection.execute(
-        tx.held(found, pass_over=True, of=operations), {"id": operation_id, "most": limit}
+        tx.held(found, pass_over=True, of=operations), {"id": operation_id, "kinds": kinds, "most": limit}
     ):
         values = dict(row._mapping)
         node, gone, place = values.pop("guest_node"), values.pop("guest_gone_at"), values.pop("guest_scope")

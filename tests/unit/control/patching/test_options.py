@@ -4,6 +4,7 @@ from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any
 
+import msgspec
 import pytest
 
 from nanny_ops.control.accounts.store import team_store
@@ -84,6 +85,6 @@ def test_only_what_differs_is_kept_and_comes_back_whole() -> None:
     )
     kept = options.to_stored(asked)
     assert set(kept) == {"protect", "hooks", "probes"}
-    back = PatchOptions(**options.restored(kept))
+    back = msgspec.convert(kept, PatchOptions)
     assert back.hooks[0].script_url == "/api/patches/check-1/script"
     assert asdict(replace(back, hooks=[replace(back.hooks[0], script_url="")])) == asdict(asked)

@@ -1,0 +1,73 @@
+"""The stored requests and results of patches and reboots, as records."""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
+from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions
+
+#: Fields that are stored for every order; its options are stored only if they differ from their defaults.
+ALWAYS_STORED = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
+
+
+@dataclass(frozen=True, kw_only=True)
+class PatchSpec(PatchOptions):
+    """What a patch was ordered to do."""
+
+    mode: Mode
+    script_args: str = ""
+    exclude: list[str] = field(default_factory=list)
+    only: list[str] = field(default_factory=list)
+    security_only: bool = False
+    timeout_seconds: int = DEFAULT_TIMEOUT
+    holds: list[Hold] = field(default_factory=list)
+    #: The dry run that it follows.
+    as_shown: str = ""
+    dry_run_probes: bool = False
+    #: Whether it waits for the rest of its batch, since the control plane runs in its guest.
+    last: bool = False
+
+    @property
+    def excluded(self) -> list[str]:
+        """Return the packages that it excludes: those that a user named, then those that are held."""
+        return [*self.exclude, *(hold.name for hold in self.holds if hold.name not in self.exclude)]
+
+    def shown(self) -> dict[str, Any]:
+        """Return the fields that both its agent and the API get."""
+        return {name: getattr(self, name) for name in (*ALWAYS_STORED, *OPTIONS, "holds")} | {"exclude": self.excluded}
+
+
+@dataclass(frozen=True, kw_only=True)
+class PatchSummary:
+    """What is kept of a result with the order; its packages and its report have tables of their own."""
+
+    duration: int | None = None
+    exit_code: int | None = None
+    stdout_truncated: bool = False
+    stderr_truncated: bool = False
+    package_count: int | None = None
+    #: Why it ran without the snapshot or backup that it asked for.
+    unprotected: str = ""
+    history: list[ReplacedResult] = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebootSpec:
+    """What a reboot was ordered to do."""
+
+    reason: str = ""
+    timeout_seconds: int
+    force: bool = False
+    keep_quorum: bool = False
+    allow_quorum_loss: bool = False
+    #: The kernel that a host is expected to start; None if that is unknown.
+    kernel: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebootProof:
+    """The marks of a target before and after its reboot; for an agent that sends none, the start by its uptime."""
+
+    before: str = ""
+    after: str = ""
+    began_at: int | None = None
