@@ -104,7 +104,7 @@ class Year(SimulatedFleet):
         return min(due, super().control(tx))
 
     def begin(self, tx: Tx, job: Job) -> None:
-        machine, spec, parent = job.machine, job.order.request, job.order.batch_id or ""
+        machine, spec, parent = job.machine, job.order.request, job.order.parent_id or ""
         self.counts[f"orders: {job.kind}"] += 1
         is_rollout, changes = parent.startswith("rollout"), job.kind in {"apply", "reboot"}
         state = rollout_store.get(tx, parent).state if is_rollout else maintenance_kind.state(tx, parent)
@@ -132,9 +132,9 @@ class Year(SimulatedFleet):
             self._drain(tx, job)
         else:
             super().finish(tx, job)
-            self.patched[placed.batch_id, machine.name] += job.kind == "apply" and machine.outcome == "ok"
+            self.patched[placed.parent_id, machine.name] += job.kind == "apply" and machine.outcome == "ok"
             if job.kind == "apply" and machine.tags == "canary" and machine.outcome != "ok":
-                self.halted.add(placed.batch_id or "")
+                self.halted.add(placed.parent_id or "")
 
     def _add_site(self, site: int, names: list[str]) -> None:
         zone, day = NIGHTS[site % len(NIGHTS)]
@@ -274,7 +274,7 @@ class Year(SimulatedFleet):
 
     def _check(self, rule: str, holds: bool, job: Job) -> None:
         if not holds:
-            self.violations[rule].append(f"{self.now}: {job.kind} of {job.machine.name} by {job.order.batch_id}")
+            self.violations[rule].append(f"{self.now}: {job.kind} of {job.machine.name} by {job.order.parent_id}")
 
     def _account(self, tx: Tx) -> None:
         lost, run = self.violations["not accounted for"], tx.connection.execute

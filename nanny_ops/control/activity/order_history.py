@@ -10,7 +10,7 @@ from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.orders.order_kind import to_order
+from nanny_ops.control.orders.order_kind import find, to_order
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.operation import Kind
@@ -32,6 +32,8 @@ class NamedOrder:
     author: str
     #: Its outcome or else its status; for a rollout or maintenance that waits for a person, its state.
     state: str
+    #: Whether the ``parent_id`` of the order names a batch.
+    in_batch: bool = False
 
 
 def visible(person: Person, kind: str = "", *, scans: bool = False, **filters: Any) -> activity_store.Filter:
@@ -55,7 +57,7 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
     )
     named = []
     for order in found:
-        agent, spec = known.get(order.agent_id), order.request
+        agent = known.get(order.agent_id)
         guest = (
             proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, order.vmid) if agent and order.vmid else None
         )
@@ -63,11 +65,11 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
             guest = None
         node = agent.hostname if agent else ""
         target = node if order.target == "host" else order.target.replace(":", "/")
-        nodes = ", ".join(row["name"] for row in (order.result or {})["nodes"]) if order.kind == "maintenance" else ""
-        name = spec.get("name") or spec.get("playbook") or nodes or (guest.name if guest else target)
+        name = find(order.kind).title(order) or (guest.name if guest else target)
         guest_id = guest.id if guest else ""
         state = order.outcome or stopped.get(order.id, order.status)
-        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, authors[order.created_by], state))
+        author, in_batch = authors[order.created_by], bool(order.batch_id)
+        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch))
     return named
 
 

@@ -16,6 +16,7 @@ from nanny_ops.control.assistant.run_state import RunState
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus, corpus_builtin, generation, synthetic, telemetry
 from nanny_ops.control.documents.store import generation_store
+from nanny_ops.control.documents.store.generation_store import FileSpec
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.orders.jobs import Job
 from nanny_ops.control.playbooks import draft
@@ -56,11 +57,11 @@ _INVESTIGATION = re.compile(r"\binv-[0-9a-f-]{36}")
 async def perform(job: Job) -> dict[str, Any]:
     """Write a job's file and return its metadata. Raises RunFailed, NotFound, ValidationFailed."""
     order = job.order
-    if types := order.request["request"].get("log_types"):
+    if types := order.request_as(FileSpec).request.get("log_types"):
         templates: Counter[str] = Counter()
-        records = telemetry.logs(types, order.request["records"], synthetic.sampling_of(order), templates)
+        records = telemetry.logs(types, order.request_as(FileSpec).records, synthetic.sampling_of(order), templates)
         return {**await generation.write_records(job, records), "templates": dict(templates)}
-    request = convert(order.request["request"], ContentRequest)
+    request = convert(order.request_as(FileSpec).request, ContentRequest)
     await corpus_builtin.refresh(job.database, [order.team_id], job.clock())
     # The owner's rights are checked when the job is ordered, and again when its file is downloaded.
     reader = Person(order.created_by, "", "", is_admin=False, roles={order.team_id: "viewer"})

@@ -58,11 +58,11 @@ def incident(tx: Tx, order: StoredOrder) -> str:
     place = f"{order.target} on {agent.hostname if agent else order.agent_id}"
     when = stamp_micros(order.finished_at or order.updated_at)
     parts = [
-        f"# {_line(order.request['issue'])}",
+        f"# {_line(investigation_kind.spec_of(order).issue)}",
         f"Investigation {order.id} of {_line(place)}: {order.outcome or order.status} at {when}.",
     ]
     if diagnosis is None:
-        parts.append(_line((order.result or {}).get("resolution") or order.reason))
+        parts.append(_line(order.result_as(investigation_kind.Conclusion).resolution or order.reason))
     else:
         parts += [
             f"Root cause ({diagnosis.confidence.lower()} confidence): {_line(diagnosis.root_cause)}",

@@ -5,7 +5,7 @@ import math
 import re
 import secrets
 from collections.abc import Iterator
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from itertools import islice
 from pathlib import Path
@@ -17,6 +17,7 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents.store import generation_store
+from nanny_ops.control.documents.store.generation_store import FileSpec
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import jobs, lifecycle
 from nanny_ops.control.orders.jobs import Job, JobKind
@@ -140,7 +141,7 @@ def discard(tx: Tx, person: Person, job_id: str, now: datetime) -> StoredOrder:
 
 async def write_records(job: Job, records: Iterator[object]) -> dict[str, Any]:
     """Write a job's records as JSON lines, and return the file's metadata. Raises RunFailed, Fenced."""
-    total, reported, encoder = job.order.request["records"], generated(job.order), msgspec.json.Encoder()
+    total, reported, encoder = job.order.request_as(FileSpec).records, generated(job.order), msgspec.json.Encoder()
     with generation_store.create_file(job.settings.data_dir, job.order) as file:
         for done in range(0, total, PIECE):
             if done >= reported + total / STEPS:  # after a restart only beyond the last checkpoint
@@ -150,16 +151,21 @@ async def write_records(job: Job, records: Iterator[object]) -> dict[str, Any]:
         return {**await asyncio.to_thread(file.keep), "records": total, "sources": []}
 
 
+@dataclass(frozen=True)
+class _Written:
+    records: int = 0
+
+
 def generated(order: StoredOrder) -> int:
     """Return the number of records so far."""
-    return int((order.result or {}).get("records", 0))
+    return order.result_as(_Written).records
 
 
 def percentage(order: StoredOrder) -> float:
     """Return a job's progress; only a completed one has 100."""
     if order.status == Status.COMPLETED:
         return 100.0
-    return math.floor(1000 * generated(order) / max(1, int(order.request["records"]))) / 10
+    return math.floor(1000 * generated(order) / max(1, order.request_as(FileSpec).records)) / 10
 
 
 def channel(order: StoredOrder) -> str:

@@ -11,6 +11,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents import corpus, generation, telemetry
 from nanny_ops.control.documents.store import corpus_store, generation_store
+from nanny_ops.control.documents.store.generation_store import FileSpec
 from nanny_ops.control.documents.telemetry import HOUR, Sampling
 from nanny_ops.control.orders import jobs, lifecycle
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
@@ -63,7 +64,7 @@ def start(tx: Tx, person: Person, request: SyntheticRequest, now: datetime) -> S
 
 async def perform(job: jobs.Job) -> dict[str, Any]:
     """Write a data set. Raises RunFailed."""
-    found = telemetry.traces(_request(job.order), sampling_of(job.order), job.order.request["issues"])
+    found = telemetry.traces(_request(job.order), sampling_of(job.order), job.order.request_as(FileSpec).issues)
     return await generation.write_records(job, found)
 
 
@@ -89,7 +90,7 @@ def preview(tx: Tx, person: Person, workload: str, size: int, corpus_id: str | N
 
 def sampling_of(order: StoredOrder) -> Sampling:
     """Return the seed and the period of a job that generates records."""
-    return Sampling(order.request["seed"], order.request["start"], order.request["end"])
+    return order.request_as(Sampling)
 
 
 def to_status(order: StoredOrder) -> SyntheticStatus:
@@ -104,14 +105,14 @@ def to_status(order: StoredOrder) -> SyntheticStatus:
         errors=[order.reason] if order.status == Status.FAILED else [],
         started_at=stamp(from_micros(order.created_at)),
         completed_at=stamp_micros(order.finished_at),
-        table_name=order.request["file"].removesuffix(".jsonl"),
+        table_name=order.request_as(FileSpec).file.removesuffix(".jsonl"),
         download_url=result.download_url if result else None,
         ground_truth=telemetry.ground_truth(_request(order), sampling_of(order)) if result else [],
     )
 
 
 def _request(order: StoredOrder) -> SyntheticRequest:
-    return convert(order.request["request"], SyntheticRequest)
+    return convert(order.request_as(FileSpec).request, SyntheticRequest)
 
 
 def _check(request: SyntheticRequest) -> None:

@@ -78,11 +78,11 @@ class Approvals:
 
     def complete(self, tx: Tx, check: StoredOrder, diagnosis: Diagnosis, now: datetime) -> None:
         """Order or drop the action that a completed investigation was to check, if any."""
-        link = check.request.get("approval")
-        source = order_store.get(tx, link["investigation_id"], "investigation", [check.team_id]) if link else None
+        link = investigation_kind.spec_of(check).approval
+        source = order_store.get(tx, link.investigation_id, "investigation", [check.team_id]) if link else None
         if link is None or source is None:
             return
-        action = investigation_kind.KIND.to_response(source).actions[link["number"] - 1]
+        action = investigation_kind.KIND.to_response(source).actions[link.number - 1]
         try:
             _require_confirmed(action, diagnosis)
             order_id = self._place(tx, _approver(tx, check), source, action, now)

@@ -131,21 +131,21 @@ class Investigator:
 
         def write(tx: Tx) -> tuple[Transcript, bool]:
             current = _reload(tx, known)
-            if current.operation.status in ENDED or _position(current) != _position(known):
+            if current.order.status in ENDED or _position(current) != _position(known):
                 return current, False
             change(tx, current)
-            return current, current.operation.status in ENDED
+            return current, current.order.status in ENDED
 
         transcript, ended = await self.database.write(write)
         if ended:
-            lifecycle.count_end(self.counts, transcript.operation)
+            lifecycle.count_end(self.counts, transcript.order)
         return transcript
 
     def _start(self, tx: Tx, transcript: Transcript, description: str) -> None:
-        agent, operation_id = _agent_of(transcript.operation), transcript.operation.id
-        if transcript.operation.status != Status.RUNNING:  # older agents do not acknowledge orders
-            leases.acknowledge(tx, agent, operation_id, Ack(state="running"), self.clock())
-            transcript.operation = investigation_kind.get(tx, agent, operation_id)
+        agent, order_id = _agent_of(transcript.order), transcript.order.id
+        if transcript.order.status != Status.RUNNING:  # older agents do not acknowledge orders
+            leases.acknowledge(tx, agent, order_id, Ack(state="running"), self.clock())
+            transcript.order = investigation_kind.get(tx, agent, order_id)
         transcripts.add_description(tx, transcript, mask_text(description[:DESCRIPTION_CAP]), self.clock())
 
     def _store(
@@ -163,16 +163,16 @@ class Investigator:
                 tx, transcript, check_step(transcript, content, decision.provider, now, uses_shell=uses_shell), now
             )
             return
-        transcript.operation = _finish(tx, transcript, content, decision.provider, status, now)
+        transcript.order = _finish(tx, transcript, content, decision.provider, status, now)
         if status is Status.COMPLETED:
-            self.approvals.complete(tx, transcript.operation, content, now)
+            self.approvals.complete(tx, transcript.order, content, now)
 
 
 def _authorize(tx: Tx, caller: Principal, investigation_id: str, turn: Turn) -> Transcript:
     order = investigation_kind.get(tx, caller, investigation_id)
     if isinstance(caller, Person):
         caller.require(order.team_id, "operator", "patch")
-        if order.claim or "approval" in order.request:
+        if order.claim or investigation_kind.spec_of(order).approval:
             raise Fenced("Only its agent may take the turns of this investigation.")
     if turn.uses_shell and order.status in ENDED:
         raise _ended_error(order)
@@ -183,7 +183,7 @@ def _authorize(tx: Tx, caller: Principal, investigation_id: str, turn: Turn) -> 
 
 def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
     """Return the open step or the diagnosis, None if a decision is due. Raises Conflict after another end."""
-    order, step = transcript.operation, transcript.open_step
+    order, step = transcript.order, transcript.open_step
     if order.status in ENDED and order.status != Status.COMPLETED:
         raise _ended_error(order)
     content = investigation_kind.diagnosis_of(order) or (step.permitted if step else None)
@@ -195,7 +195,7 @@ def _finish(
 ) -> StoredOrder:
     result = {
         "resolution": f"{diagnosis.root_cause}\n{diagnosis.resolution_plan}".strip(),
-        "diagnosis": replace(diagnosis, recent_changes=recent_changes(tx, transcript.operation, now)),
+        "diagnosis": replace(diagnosis, recent_changes=recent_changes(tx, transcript.order, now)),
         "actions": proposed_actions(diagnosis),
         "provider": provider,
         "steps": len(transcript.steps),
@@ -208,12 +208,12 @@ def _finish(
     }[status]
     reason = plain(" ".join((diagnosis.partial or diagnosis.root_cause).split()))[:REASON_CAP]
     return lifecycle.move(
-        tx, transcript.operation, status, now, outcome=outcome.value, reason=reason, result=to_builtins(result)
+        tx, transcript.order, status, now, outcome=outcome.value, reason=reason, result=to_builtins(result)
     )
 
 
 def _reload(tx: Tx, known: Transcript) -> Transcript:
-    return transcripts.load(tx, investigation_kind.get(tx, _agent_of(known.operation), known.operation.id))
+    return transcripts.load(tx, investigation_kind.get(tx, _agent_of(known.order), known.order.id))
 
 
 def _position(transcript: Transcript) -> tuple[bool, int, bool]:

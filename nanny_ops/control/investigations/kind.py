@@ -4,10 +4,8 @@ An investigation that an agent creates itself is not sent back to it, or it woul
 """
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
-
-from msgspec import convert
 
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
 from nanny_ops.control.agents import policies
@@ -34,11 +32,44 @@ from nanny_ops.protocol.investigation import (
     InvestigationRecord,
     InvestigationReport,
     InvestigationRequest,
+    Priority,
     ProposedAction,
 )
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.realtime import INVESTIGATIONS
+
+
+@dataclass(frozen=True)
+class ApprovedAction:
+    """A proposed action, by its investigation and its number there."""
+
+    investigation_id: str
+    number: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class InvestigationSpec:
+    """The stored request of an investigation; release 0.1.0 stored no time limit."""
+
+    issue: str = ""
+    priority: Priority = "medium"
+    timeout_seconds: int = DEFAULT_TIMEOUT
+    #: The action whose cause it checks once more before that is ordered, and whether it does so without a model.
+    approval: ApprovedAction | None = None
+    rules_only: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class Conclusion:
+    """The stored result of an investigation."""
+
+    resolution: str | None = None
+    diagnosis: Diagnosis | None = None
+    actions: list[ProposedAction] = field(default_factory=list)
+    provider: str = ""
+    steps: int = 0
+    tokens: int = 0
 
 
 class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Investigation]):
@@ -64,43 +95,44 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
 
     def to_record(self, order: StoredOrder) -> InvestigationRecord:
         """Return an investigation as its agent gets it."""
+        spec = spec_of(order)
         return InvestigationRecord(
             id=order.id,
             agent_id=order.agent_id,
-            user_prompt=order.request["issue"],
+            user_prompt=spec.issue,
             status=order.status,
-            priority=order.request["priority"],
+            priority=spec.priority,
             created_at=stamp(from_micros(order.created_at)),
             scope=scope_of(order),
             target=order.target,
             vmid=str(order.vmid or ""),
-            timeout_seconds=timeout_of(order),
+            timeout_seconds=spec.timeout_seconds,
             expires_at=stamp(from_micros(order.expires_at)),
         )
 
     def to_response(self, order: StoredOrder) -> Investigation:
         """Return an investigation as users and agents see it."""
-        result = order.result or {}
+        spec, result = spec_of(order), order.result_as(Conclusion)
         return Investigation(
             id=order.id,
             agent_id=order.agent_id,
-            issue=order.request["issue"],
-            user_prompt=order.request["issue"],
+            issue=spec.issue,
+            user_prompt=spec.issue,
             status=IN_PROGRESS if order.status == Status.RUNNING else order.status,
             outcome=order.outcome,
             reason=order.reason,
-            priority=order.request["priority"],
+            priority=spec.priority,
             created_at=stamp(from_micros(order.created_at)),
             updated_at=stamp(from_micros(order.updated_at)),
-            resolution=result.get("resolution"),
+            resolution=result.resolution,
+            diagnosis=result.diagnosis,
+            actions=result.actions,
+            provider=result.provider,
+            steps=result.steps,
+            tokens=result.tokens,
             target=order.target,
             created_by=order.created_by,
             finished_at=stamp_micros(order.finished_at),
-            diagnosis=diagnosis_of(order),
-            actions=convert(result.get("actions", []), list[ProposedAction]),
-            provider=result.get("provider", ""),
-            steps=result.get("steps", 0),
-            tokens=result.get("tokens", 0),
         )
 
     def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[Investigation]:
@@ -124,15 +156,14 @@ def scope_of(order: StoredOrder) -> Scope:
     return Scope(type="vm" if order.target.startswith("qemu:") else "container", vmid=order.vmid)
 
 
-def timeout_of(order: StoredOrder) -> int:
-    """Return the time limit in seconds; release 0.1.0 stored none."""
-    return int(order.request.get("timeout_seconds", DEFAULT_TIMEOUT))
+def spec_of(order: StoredOrder) -> InvestigationSpec:
+    """Return the request of an investigation."""
+    return order.request_as(InvestigationSpec)
 
 
 def diagnosis_of(order: StoredOrder) -> Diagnosis | None:
     """Return the diagnosis, or None if there is none."""
-    stored = (order.result or {}).get("diagnosis")
-    return convert(stored, Diagnosis) if stored else None
+    return order.result_as(Conclusion).diagnosis
 
 
 def create_own(tx: Tx, caller: HostAgent, request: InvestigationRequest, now: datetime) -> StoredOrder:

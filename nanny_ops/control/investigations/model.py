@@ -45,7 +45,7 @@ class ModelAdvisor:
 
     async def decide(self, transcript: Transcript, findings: Mapping[str, Any], *, last: bool) -> Decision:
         """Return the answer to the ``findings`` of the rules and later steps. Raises ModelFailed, BudgetExhausted."""
-        order, now = transcript.operation, self.clock()
+        order, now = transcript.order, self.clock()
         known, names = await self.database.read(
             lambda tx: (context.system_context(tx, order, now), context.site_names(tx, order))
         )
@@ -82,12 +82,10 @@ class ModelAdvisor:
 
     async def _complete(self, transcript: Transcript, prompt: Prompt) -> Completion:
         await check_budgets(self.database, self.settings, self.clock(), transcript.tokens, prompt.tokens)
-        prompt, team_id = replace(prompt, episode_id=transcript.episode_id), transcript.operation.team_id
+        prompt, team_id = replace(prompt, episode_id=transcript.episode_id), transcript.order.team_id
         answer = await self.models.complete(prompt, team_id=team_id, config="investigation", accept=parse_answer)
         tokens = answer.prompt_tokens + answer.completion_tokens
-        await self.database.write(
-            lambda tx: add_tokens(tx, transcript.operation, tokens, answer.episode_id, self.clock())
-        )
+        await self.database.write(lambda tx: add_tokens(tx, transcript.order, tokens, answer.episode_id, self.clock()))
         transcript.tokens += tokens
         transcript.episode_id = transcript.episode_id or answer.episode_id
         return answer

@@ -7,7 +7,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from nanny_ops.control.investigations.kind import timeout_of
+from nanny_ops.control.investigations.kind import spec_of
 from nanny_ops.control.investigations.model import Decision, ModelAdvisor
 from nanny_ops.control.investigations.transcripts import RULES, Transcript
 from nanny_ops.control.settings import Settings
@@ -46,7 +46,7 @@ class Planner:
         if not isinstance(verdict, Diagnosis):
             limit = limit or self._step_limit(transcript)
             return await self.conclude(transcript, limit) if limit else Decision(verdict)
-        if self._advisor is None or transcript.operation.request.get("rules_only"):
+        if self._advisor is None or spec_of(transcript.order).rules_only:
             partial = self._output_limit(transcript) or _nothing_ran(transcript) or verdict.partial
             return Decision(replace(verdict, partial=partial))
         if limit:
@@ -111,4 +111,4 @@ def _nothing_ran(transcript: Transcript) -> str:
 
 
 def _time_limit(transcript: Transcript) -> str:
-    return f"The time limit of {timeout_of(transcript.operation)} s was reached."
+    return f"The time limit of {spec_of(transcript.order).timeout_seconds} s was reached."

@@ -30,7 +30,7 @@ MAX_EVENTS, REASON_CAP = 1000, 500
 class Transcript:
     """An investigation so far; ``description`` is the agent's first message, None before it arrives."""
 
-    operation: StoredOrder
+    order: StoredOrder
     description: str | None = None
     steps: list[InvestigationStep] = field(default_factory=list)
     tokens: int = 0
@@ -40,18 +40,18 @@ class Transcript:
     @property
     def question(self) -> str:
         """Return the problem as it was described, and what operators have added since."""
-        return "\n".join([self.operation.request["issue"], *self.notes])
+        return "\n".join([investigation_kind.spec_of(self.order).issue, *self.notes])
 
     @property
     def scope(self) -> Scope:
         """Return what may be examined."""
-        return investigation_kind.scope_of(self.operation)
+        return investigation_kind.scope_of(self.order)
 
     @property
     def deadline(self) -> datetime:
         """Return the time from which no step is started."""
-        started = from_micros(self.operation.started_at or self.operation.created_at)
-        return started + timedelta(seconds=investigation_kind.timeout_of(self.operation))
+        started = from_micros(self.order.started_at or self.order.created_at)
+        return started + timedelta(seconds=investigation_kind.spec_of(self.order).timeout_seconds)
 
     @property
     def open_step(self) -> InvestigationStep | None:
@@ -106,7 +106,7 @@ def read_steps(tx: Tx, person: Person, investigation_id: str, now: datetime) -> 
 def add_description(tx: Tx, transcript: Transcript, description: str, now: datetime) -> None:
     """Store the agent's description of its system."""
     transcript.description = description
-    event_store.emit(tx, transcript.operation, TRANSCRIPT, {"description": description}, micros(now))
+    event_store.emit(tx, transcript.order, TRANSCRIPT, {"description": description}, micros(now))
 
 
 def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: datetime) -> None:
@@ -116,14 +116,14 @@ def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: dateti
     if len(transcript.question) + len(note) >= MAX_ISSUE:
         raise Conflict(f"A problem and its hints may have {MAX_ISSUE} characters; shorten the hint.")
     transcript.notes.append(note)
-    event_store.emit(tx, transcript.operation, TRANSCRIPT, {"note": note, "author": author}, micros(now))
+    event_store.emit(tx, transcript.order, TRANSCRIPT, {"note": note, "author": author}, micros(now))
 
 
 def add_step(tx: Tx, transcript: Transcript, step: InvestigationStep, now: datetime) -> None:
     """Store a step; a fully refused one ends at once."""
     transcript.steps.append(step)
     progress = _progress(step, "running", step.requested.reasoning, now)
-    event_store.emit_all(tx, transcript.operation, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], micros(now))
+    event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], micros(now))
     if step.permitted is None:
         add_results(tx, transcript, StepResults(), now)
 
@@ -137,9 +137,7 @@ def add_results(tx: Tx, transcript: Transcript, results: StepResults, now: datet
     )
     transcript.steps[-1] = replace(step, results=merged)
     progress = _progress(step, "ok" if step.permitted else "failed", _summary(merged), now)
-    event_store.emit_all(
-        tx, transcript.operation, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], micros(now)
-    )
+    event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], micros(now))
 
 
 def add_tokens(tx: Tx, order: StoredOrder, tokens: int, episode_id: str, now: datetime) -> None:

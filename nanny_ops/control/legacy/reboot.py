@@ -32,20 +32,20 @@ MICROSECOND = timedelta(microseconds=1)
 
 def acknowledge(tx: Tx, agent: HostAgent, reboot_id: str, now: datetime) -> leases.Reply:
     """Start a reboot, once. Raises NotFound, Forbidden, and Conflict if it has started or ended."""
-    operation = order_service.get_own(tx, agent, reboot_id, "reboot")
-    if operation.status == Status.RUNNING:
-        raise Conflict("This reboot was acknowledged before; it does not start twice.", status=operation.status)
-    return leases.acknowledge(tx, agent, operation.id, Ack(state="running"), now)
+    order = order_service.get_own(tx, agent, reboot_id, "reboot")
+    if order.status == Status.RUNNING:
+        raise Conflict("This reboot was acknowledged before; it does not start twice.", status=order.status)
+    return leases.acknowledge(tx, agent, order.id, Ack(state="running"), now)
 
 
 def fail(tx: Tx, agent: HostAgent, reboot_id: str, error: str, now: datetime) -> StoredOrder:
     """Fail a reboot as its agent reports, also after its time is over. Raises NotFound, Forbidden, Conflict."""
-    operation = order_service.get_own(tx, agent, reboot_id, "reboot")
-    late = operation.status == Status.EXPIRED and operation.started_at is not None
-    if Status(operation.status) not in OPEN and not late:
-        raise Conflict(f"The reboot is {operation.status}.", status=operation.status)
+    order = order_service.get_own(tx, agent, reboot_id, "reboot")
+    late = order.status == Status.EXPIRED and order.started_at is not None
+    if Status(order.status) not in OPEN and not late:
+        raise Conflict(f"The reboot is {order.status}.", status=order.status)
     reason = plain(error)[:REASON_CAP].strip() or "The agent could not reboot the target and did not say why."
-    failed = lifecycle.move(tx, operation, Status.FAILED, now, outcome=Outcome.AGENT_ERROR.value, reason=reason)
+    failed = lifecycle.move(tx, order, Status.FAILED, now, outcome=Outcome.AGENT_ERROR.value, reason=reason)
     leases.release(tx, failed, now)
     return failed
 

@@ -1,6 +1,5 @@
 """Node maintenance: start, pause, resume, abort and show. Its steps are in ``maintenance_step``."""
 
-import uuid
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Any
@@ -17,10 +16,10 @@ from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders import lifecycle, order_service, parent
-from nanny_ops.control.orders.order_kind import OrderKind, Verb
+from nanny_ops.control.orders.parent import ParentKind
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
-from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
 from nanny_ops.protocol.maintenance import (
@@ -31,7 +30,6 @@ from nanny_ops.protocol.maintenance import (
     MaintenanceRequest,
 )
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
-from nanny_ops.protocol.order import OrderResult
 
 ACTIONS: dict[str, list[MaintenanceAction]] = {
     "running": ["pause", "abort"],
@@ -44,7 +42,7 @@ REACHED = {"pause": "paused", "resume": "running", "abort": "aborted"}
 MAX_AGENTS = 100_000
 
 
-class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
+class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
     """The parent of the drain, patch and reboot orders of some nodes."""
 
     name = "maintenance"
@@ -75,11 +73,14 @@ class MaintenanceKind(OrderKind[MaintenanceRequest, OrderResult, Maintenance]):
         """Abort, so that cancelling the order migrates all guests back. Raises Conflict."""
         return _act(MaintenanceRun(tx, order, now), "abort", "a cancellation")
 
-    def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
-        """Return the entry with the nodes and the mode."""
+    def title(self, order: StoredOrder) -> str:
+        """Return the names of the nodes."""
+        return ", ".join(node.name for node in maintenance_store.progress_of(order).nodes)
+
+    def describe(self, order: StoredOrder) -> dict[str, Any]:
+        """Return the nodes and the mode."""
         nodes = " ".join(node.name for node in maintenance_store.progress_of(order).nodes)
-        detail = {"nodes": nodes, "mode": order.request_as(MaintenanceRequest).policy.mode}
-        return f"maintenance.{verb}", detail | ({"outcome": order.outcome} if verb == "end" else {})
+        return {"nodes": nodes, "mode": order.request_as(MaintenanceRequest).policy.mode}
 
     def to_response(self, order: StoredOrder) -> Maintenance:
         """Return a maintenance with its nodes."""
@@ -126,20 +127,11 @@ def start(
     found = _find_agents(tx, person, request)
     request = replace(request, team_id=found[0].team_id, until=stamp(not_after) if not_after else _until(request, now))
     nodes = [MaintenanceNode(name=agent.hostname.partition(".")[0], agent_id=agent.id) for agent in found]
-    order = StoredOrder(
-        id=f"maintenance-{uuid.uuid4()}",
-        team_id=request.team_id,
-        agent_id="",
-        kind=KIND.name,
+    order = replace(
+        KIND.build(request.team_id, {**asdict(request), "schedule_id": schedule_id}, person.id, now),
         status=Status.RUNNING.value,
-        target="fleet",
-        request={**asdict(request), "schedule_id": schedule_id},
-        result=msgspec.to_builtins(maintenance_store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
-        created_by=person.id,
-        created_at=micros(now),
-        updated_at=micros(now),
         started_at=micros(now),
-        expires_at=NEVER,
+        result=msgspec.to_builtins(maintenance_store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
     )
     run = MaintenanceRun(tx, order, now)
     _check(run)

@@ -50,7 +50,7 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder
     child = order_service.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
     # The node counts the votes once more.
     guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss} if step == "reboot" else {}
-    return replace(child, batch_id=parent.id, request={**child.request, **guard})
+    return replace(child, parent_id=parent.id, request={**child.request, **guard})
 
 
 def needs_reboot(run: MaintenanceRun, node: MaintenanceNode) -> bool:

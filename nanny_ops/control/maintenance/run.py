@@ -6,10 +6,9 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
-from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -110,10 +109,7 @@ class MaintenanceRun:
         detail = {"state": self.progress.state, "node": name, "step": node.step if node else "", "reason": self.reason}
         detail |= {"schedule_id": self.schedule_id, **more}
         names = ", ".join(item.name for item in self.progress.nodes)[:255]
-        change_event = fleet_events.Change(
-            f"maintenance.{event}", f"maintenance/{order.id}", order.id, names, name, detail
-        )
-        fleet_events.emit(self.tx, fleet_events.Place(order.team_id, "", None, ""), [change_event], micros(self.now))
+        parent.emit(self.tx, order.team_id, order.id, f"maintenance.{event}", detail, self.now, name=names, node=name)
 
     def save(self) -> StoredOrder:
         """Store the progress if it has changed, and return the order."""

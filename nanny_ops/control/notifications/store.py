@@ -148,7 +148,7 @@ def set_failing(tx: Tx, target_id: str, subject: str, *, failing: bool) -> bool:
 def child_orders(tx: Tx, team_id: str, parents: Collection[str], since: int, until: int) -> list[dict[str, Any]]:
     """Return the orders of these rollouts, maintenances or schedules that were open in a period, oldest first."""
     children = union_all(
-        select(operations.c.id).where(operations.c.batch_id.in_(parents)),
+        select(operations.c.id).where(operations.c.parent_id.in_(parents)),
         select(offline_orders.c.id).where(offline_orders.c.schedule_id.in_(parents)),
     )
     columns = operations.c["id", "kind", "target", "status", "outcome", "reason"]

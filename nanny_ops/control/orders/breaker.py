@@ -77,7 +77,7 @@ def sweep(tx: Tx, rest: Pause, now: datetime) -> list[breaker_store.Breaker]:
 
 def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: datetime) -> str:
     """Return why a batch order must wait for its node, or an empty string. ``busy``: another order runs there."""
-    row = breaker_store.get(tx, order.agent_id) if order.batch_id else None
+    row = breaker_store.get(tx, order.agent_id) if order.placed_with else None
     if row is None or row.failures < rest.failures:
         return ""
     until = from_micros(row.failed_at) + rest.pause

@@ -106,9 +106,9 @@ def _older(
     for order in queued:
         if _age(order) >= _age(asking) or order.id == asking.id or _place(order) in taken:
             continue
-        if order.batch_id and order.agent_id not in resting:
+        if order.placed_with and order.agent_id not in resting:
             resting[order.agent_id] = bool(breaker.wait_reason(tx, order, bounds.rest, True, now))
-        if not (order.batch_id and resting[order.agent_id]):
+        if not (order.placed_with and resting[order.agent_id]):
             found.append(order)
             taken.add(_place(order))
     return found

@@ -121,7 +121,7 @@ def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
         "status": order.status,
         "outcome": order.outcome,
         "reason": order.reason,
-        "batch_id": order.batch_id or "",
+        "batch_id": order.placed_with,
         **find(order.kind).end_detail(order),
     }
     is_host = order.target == "host"

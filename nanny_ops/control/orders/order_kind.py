@@ -98,6 +98,10 @@ class OrderKind(Generic[Request, Result, Response]):
             detail |= {"status": order.status, "outcome": order.outcome}
         return f"{self.name}.{verb}", detail
 
+    def title(self, order: StoredOrder) -> str:
+        """Return what lists call an order; empty for the name of its target."""
+        return order.spec.name
+
     def apply_settings(self, request: Request, settings: Settings) -> Request:
         """Return a request with unset fields filled in from the control plane's settings."""
         del settings
@@ -205,16 +209,6 @@ class OrderKind(Generic[Request, Result, Response]):
         del order
         return answer
 
-    def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
-        """Advance a parent order by one step; return when the next one is due, unless a child ends before."""
-        del tx, order, now
-        return None
-
-    def admit(self, tx: Tx, parent: StoredOrder, child: StoredOrder, now: datetime) -> str:
-        """Return why a child of such an order must wait when its agent asks to begin; empty if it need not."""
-        del tx, parent, child, now
-        return ""
-
 
 #: Prefix of the reason of an order that is ready to start but must wait.
 WAITS = "It waits: "
@@ -276,7 +270,7 @@ def to_order(order: StoredOrder) -> Order:
         created_at=stamp(from_micros(order.created_at)),
         updated_at=stamp(from_micros(order.updated_at)),
         expires_at=None if order.expires_at == NEVER else stamp_micros(order.expires_at),
-        parent_id=order.batch_id or "",
+        parent_id=order.placed_with,
         result=order.result,
         delivered_at=stamp_micros(order.delivered_at),
         started_at=stamp_micros(order.started_at),

@@ -47,13 +47,13 @@ def place_step(tx: Tx, child: StoredOrder, place: str, now: datetime) -> StoredO
     Its ID follows from parent, ``place``, kind and attempt. A parent that repeats the step after the database has gone
     back in time thus sends an order that the agent knows, and gets its result instead of a second run.
     """
-    name, first = f"{child.batch_id}/{place}/{child.kind}", 0
+    name, first = f"{child.parent_id}/{place}/{child.kind}", 0
     while True:  # ends, since there are only so many attempts
         ids = [f"{child.kind}-{uuid.uuid5(uuid.NAMESPACE_URL, f'{name}/{n}')}" for n in range(first, first + ATTEMPTS)]
         known = order_store.get_many(tx, ids)
         for found in (known[key] for key in ids if key in known):
-            if found.batch_id is None and (found.agent_id, found.target) == (child.agent_id, child.target):
-                adopted = lifecycle.change(tx, found, batch_id=child.batch_id, created_by=child.created_by)
+            if not found.placed_with and (found.agent_id, found.target) == (child.agent_id, child.target):
+                adopted = lifecycle.change(tx, found, parent_id=child.parent_id, created_by=child.created_by)
                 parent.wake_parent(tx, adopted, now)
                 return adopted
         if free := [key for key in ids if key not in known]:

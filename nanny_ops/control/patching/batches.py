@@ -14,10 +14,9 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.request_key import RequestKey
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.orders import lifecycle, order_service
+from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.order_kind import record_of
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
@@ -136,7 +135,8 @@ def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
             lifecycle.create(tx, drafted, record)
     counts = {"placed": len(orders), "left_out": len(batch.skipped)}
     audit.note(tx, "batch.create", batch.id, now, batch.team_id, **counts)
-    _emit(tx, batch, "batch.placed", now, **counts, mode=msgspec.convert(batch.request, Terms).order.mode)
+    mode = msgspec.convert(batch.request, Terms).order.mode
+    parent.emit(tx, batch.team_id, batch.id, "batch.placed", {**counts, "mode": mode}, now)
     return planned
 
 
@@ -165,7 +165,7 @@ def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -
     if batch.cancelled_at is None and not more:
         batch_store.cancel(tx, batch.id, micros(now))
         audit.note(tx, "batch.cancel", batch.id, now, batch.team_id, cancelled=before + len(ended))
-        _emit(tx, batch, "batch.cancelled", now, cancelled=before + len(ended))
+        parent.emit(tx, batch.team_id, batch.id, "batch.cancelled", {"cancelled": before + len(ended)}, now)
     return ended, more
 
 
@@ -262,11 +262,6 @@ def preview(planned: Plan) -> PatchBatch:
     skipped = [Skipped(**item) for item in batch.skipped]
     shown = to_response(batch, [])
     return replace(shown, id="", dry=True, state="preview", targets=targets, skipped=skipped)
-
-
-def _emit(tx: Tx, batch: Batch, kind: str, now: datetime, **detail: Any) -> None:
-    event = fleet_events.Change(kind, f"batch/{batch.id}", batch.id, detail=detail)
-    fleet_events.emit(tx, fleet_events.Place(batch.team_id, "", None, ""), [event], micros(now))
 
 
 def _target(order: StoredOrder) -> BatchTarget:

@@ -242,7 +242,7 @@ def _orders(
         else:
             removals.setdefault((row.scope, row.vmid), []).append(row)
     orders = [
-        choice.operation(place, snapshots[:MAX_SNAPSHOTS], actor, until, now) for place, snapshots in removals.items()
+        choice.order(place, snapshots[:MAX_SNAPSHOTS], actor, until, now) for place, snapshots in removals.items()
     ]
     return orders, kept
 
@@ -297,7 +297,7 @@ class _Choice:
             return "refused", error.message
         return "", ""
 
-    def operation(
+    def order(
         self, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: int, now: datetime
     ) -> StoredOrder:
         """Return the order that removes some snapshots of a guest."""

@@ -122,9 +122,9 @@ def _place(tx: Tx, target: Target, now: datetime) -> list[StoredOrder]:
         expires_at=stamp(now + EXPIRY),
     )
     try:
-        operation, _ = order_service.place(tx, person, "patch", request, "", now)
+        order, _ = order_service.place(tx, person, "patch", request, "", now)
     except NannyError as error:
         patch_status_store.put(tx, replace(row, tried_at=micros(now), trouble=error.message))
         return []
     patch_status_store.put(tx, replace(row, tried_at=micros(now)))
-    return [operation]
+    return [order]

@@ -31,6 +31,10 @@ class PlaybookKind(OrderKind[PlaybookRunRequest, OrderResult, PlaybookRun]):
         """Cancel a run; it stays running until its processes have ended."""
         return playbook_run.stop(tx, order, now)
 
+    def title(self, order: StoredOrder) -> str:
+        """Return the name of the playbook."""
+        return playbook_run.spec_of(order).playbook
+
     def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Name the playbook in place of an agent; a new run is logged as ``playbook.run``."""
         spec = playbook_run.spec_of(order)

@@ -12,9 +12,9 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.request_key import RequestKey
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import lifecycle, order_service
-from nanny_ops.control.orders.order_kind import OrderKind, Verb
+from nanny_ops.control.orders.parent import ParentKind
 from nanny_ops.control.orders.store import order_store, wakeup_store
-from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import step
@@ -24,12 +24,12 @@ from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import micros, parse_stamp
-from nanny_ops.protocol.operation import OPEN, Status
-from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.rollout import RolloutPlan, RolloutRequest
 
 
-class RolloutKind(OrderKind[RolloutRequest, OrderResult, Order]):
+class RolloutKind(ParentKind[RolloutRequest, Order]):
     """Patches and reboots many targets, ring by ring."""
 
     name = "rollout"
@@ -49,11 +49,10 @@ class RolloutKind(OrderKind[RolloutRequest, OrderResult, Order]):
         """Abort a rollout; it stays running until its running orders have ended."""
         return abort(Run.load(tx, order, now), "Cancelled.") if order.status in OPEN else None
 
-    def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
-        """Name the rollout in place of an agent."""
+    def describe(self, order: StoredOrder) -> dict[str, Any]:
+        """Return the name and the mode."""
         request = order.request_as(RolloutRequest)
-        detail = {"name": request.name, "mode": request.policy.mode}
-        return f"rollout.{verb}", detail | ({"outcome": order.outcome} if verb == "end" else {})
+        return {"name": request.name, "mode": request.policy.mode}
 
 
 KIND = RolloutKind()
@@ -111,9 +110,8 @@ def prepare(
     plan = rollout_plan.make(tx, team_id, msgspec.convert(spec, RolloutRequest), now, only)
     if request.plan_hash and not rollout_plan.is_hash(request.plan_hash, plan.digest()):
         raise Conflict("The plan does not have this hash any more; read it again with 'nanny-ops rollout plan'.")
-    key, at = f"rollout-{uuid.uuid4()}", micros(now)
-    order = StoredOrder(key, team_id, "", KIND.name, Status.PENDING.value, "fleet", spec, person.id, at, at, NEVER)
-    return Prepared(order, Progress(key, team_id, request.name, "", window_id, "waiting", until=until), plan)
+    order = KIND.build(team_id, spec, person.id, now)
+    return Prepared(order, Progress(order.id, team_id, request.name, "", window_id, "waiting", until=until), plan)
 
 
 def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = None) -> StoredOrder:

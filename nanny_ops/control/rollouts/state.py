@@ -7,8 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Self
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events
-from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import unprotected
 from nanny_ops.control.patching.store.availability_store import LockedGuest, locked_guests
@@ -93,10 +92,7 @@ class Run:
         progress = self.progress
         detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring["name"]}
         more = {**detail, "schedule_id": progress.schedule_id, "counts": dict(self.counts()), **more}
-        change_event = fleet_events.Change(
-            f"rollout.{event}", f"rollout/{self.order.id}", self.order.id, progress.name, "", more
-        )
-        fleet_events.emit(self.tx, fleet_events.Place(progress.team_id, "", None, ""), [change_event], micros(self.now))
+        parent.emit(self.tx, progress.team_id, self.order.id, f"rollout.{event}", more, self.now, name=progress.name)
 
     def end(self, state: RolloutState, status: Status, outcome: Outcome, reason: str) -> None:
         """End the rollout; targets that are still pending are skipped."""

@@ -169,7 +169,7 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
     expires_at = micros(min(latest, run.now + timedelta(seconds=request.wait_seconds)))
     spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
-    child = replace(child, batch_id=run.order.id, expires_at=expires_at, request=spec)
+    child = replace(child, parent_id=run.order.id, expires_at=expires_at, request=spec)
     if target.step == "probe":
         lifecycle.create(run.tx, child)
     else:

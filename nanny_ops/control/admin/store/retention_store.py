@@ -42,8 +42,8 @@ def mark_outputs_dropped(tx: Tx, ids: Collection[str], now: int) -> None:
 def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
     """Return operations that ended before an instant and to which nothing refers any more, oldest first.
 
-    The orders of a batch are deleted when all of them are old, so that its summary stays correct. Playbook runs
-    have retention settings of their own.
+    The orders of a batch or parent are deleted when all of them are old, so that its summary stays correct. Playbook
+    runs have retention settings of their own.
     """
     other = operations.alias("other")
     is_recent = or_(other.c.finished_at.is_(None), other.c.finished_at >= before, other.c.status.not_in(ENDED))
@@ -51,7 +51,8 @@ def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
     chosen = operations.c.status.not_in(OPEN) & (operations.c.finished_at < before)
     chosen &= operations.c.kind != "playbook"
     chosen &= or_(operations.c.held_until.is_(None), operations.c.held_until < now)
-    chosen &= ~exists().where((other.c.batch_id == operations.c.batch_id) & is_recent)
+    for name in ("batch_id", "parent_id"):
+        chosen &= ~exists().where((other.c[name] == operations.c[name]) & is_recent)
     for column in _references():
         # Packages are many and looked up by their index; the other tables are short, and read once.
         looked_up = ~exists().where(column == operations.c.id)

@@ -290,8 +290,9 @@ operations = Table(
     Index("ix_operations_outputs", "outputs_dropped_at", "finished_at"),
     Index("ix_operations_held_until", "held_until"),
     Index("ix_operations_asked_at", "asked_at"),
-    # The batch or parent order with which it was placed.
+    # The batch or else the parent order that has placed it. No foreign keys: retention may delete a parent first.
     Column("batch_id", String(64), index=True),
+    Column("parent_id", String(64), index=True),
     # A request repeated with the same Idempotency-Key returns the first one's operation.
     Column("request_key", String(64)),
     Column("request_digest", String(64)),

@@ -4,6 +4,7 @@ import hashlib
 import os
 from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -58,9 +59,21 @@ def progress_events(tx: Tx, after: int, upto: int) -> list[tuple[int, str, dict[
     return [(row.seq, row.team_id, row.data, row.at) for row in rows]
 
 
+@dataclass(frozen=True, kw_only=True)
+class FileSpec:
+    """The stored request of a job that generates a file."""
+
+    #: What the user has asked for; its type depends on the route.
+    request: dict[str, Any]
+    records: int
+    file: str
+    #: The issues of past investigations, for synthetic traces.
+    issues: list[str] = field(default_factory=list)
+
+
 def relative_path(order: StoredOrder) -> str:
     """Return a job's file below the data directory; it is among the order's outputs, and is deleted with them."""
-    return f"results/{order.id}/{order.request['file']}"
+    return f"results/{order.id}/{order.request_as(FileSpec).file}"
 
 
 class GeneratedFile:

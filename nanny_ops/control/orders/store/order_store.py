@@ -98,13 +98,20 @@ class StoredOrder:
     asked_at: int | None = None
     request_key: str | None = None
     request_digest: str | None = None
+    #: The batch, or else the parent order, that has placed it.
     batch_id: str | None = None
+    parent_id: str | None = None
     outputs_dropped_at: int | None = None
 
     @property
     def spec(self) -> CommonSpec:
         """Return the fields of the request that do not depend on the kind."""
         return self.request_as(CommonSpec)
+
+    @property
+    def placed_with(self) -> str:
+        """Return the ID of its batch or its parent, which the API shows in one field; empty if it has neither."""
+        return self.batch_id or self.parent_id or ""
 
     @property
     def receipt(self) -> str | None:
@@ -174,12 +181,18 @@ def by_request_key(tx: Tx, key: str, since: int) -> StoredOrder | None:
     return _order(tx.connection.execute(BY_REQUEST_KEY, {"key": key, "since": since}).first())
 
 
+def placed_with(ids: Collection[str]) -> ColumnElement[bool]:
+    """Return the condition for the orders of these batches or parents."""
+    return operations.c.batch_id.in_(ids) | operations.c.parent_id.in_(ids)
+
+
 def page(
     tx: Tx, kind: str | None, teams: Collection[str], limit: int, offset: int, **filters: Any
 ) -> tuple[list[StoredOrder], int]:
     """Return a page of one kind or of all, newest first, and how many there are.
 
-    Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough.
+    Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough, and
+    ``batch_id`` may also name a parent, as in the API.
     """
     chosen: ColumnElement[bool] = operations.c.team_id.in_(teams)
     if kind is not None:
@@ -187,6 +200,8 @@ def page(
     if typed := filters.pop("id", "").lower():
         prefixes = ["", *(f"{ID_PREFIXES.get(name, name)}-" for name in ([kind] if kind else get_args(AnyKind)))]
         chosen &= or_(*(operations.c.id.startswith(f"{prefix}{typed}", autoescape=True) for prefix in prefixes))
+    if key := filters.pop("batch_id", ""):
+        chosen &= placed_with([key])
     for name, value in filters.items():
         column = operations.c.request["mode"].as_string() if name == "mode" else operations.c[name]
         chosen &= column == value

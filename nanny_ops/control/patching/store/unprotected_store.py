@@ -7,7 +7,7 @@ from sqlalchemy import select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store.order_store import StoredOrder, placed_with
 
 #: The cause in the result of such a patch; NULL for any other order.
 CAUSE = operations.c.result["unprotected"].as_string()
@@ -15,10 +15,11 @@ CAUSE = operations.c.result["unprotected"].as_string()
 
 def of_parents(tx: Tx, parent_ids: Collection[str]) -> dict[str, list[StoredOrder]]:
     """Return those of each batch or rollout, oldest first."""
-    query = select(operations).where(operations.c.batch_id.in_(parent_ids), CAUSE.is_not(None))
+    query = select(operations).where(placed_with(parent_ids), CAUSE.is_not(None))
     found = defaultdict[str, list[StoredOrder]](list)
     for row in tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id)):
-        found[row.batch_id].append(StoredOrder(**row._mapping))
+        order = StoredOrder(**row._mapping)
+        found[order.placed_with].append(order)
     return found
 
 

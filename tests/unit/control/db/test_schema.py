@@ -119,3 +119,21 @@ def test_each_table_of_the_first_revision_keeps_its_row(
         assert schema.drift(connection) == []
     database.close()
     assert after == before
+
+
+def test_the_children_of_rollouts_and_maintenances_get_their_parent(database: Database) -> None:
+    add = text(
+        "INSERT INTO operations (id, team_id, kind, status, reason, target, request, created_by, created_at,"
+        " updated_at, expires_at, lease_token, batch_id)"
+        " VALUES (:id, 't', 'patch', 'pending', '', 'host', '{}', 'user-1', 0, 0, 0, 0, :placed_with)"
+    )
+    before = {"a": "batch-1", "b": "rollout-1", "c": "maintenance-1", "d": None}
+    config = schema._config()
+    with database.engine.begin() as connection:
+        config.attributes["connection"] = connection
+        command.downgrade(config, "0038")
+        connection.execute(text(EARLIER[0]))
+        connection.execute(add, [{"id": key, "placed_with": value} for key, value in before.items()])
+        command.upgrade(config, "head")
+        rows = connection.execute(text("SELECT batch_id, parent_id FROM operations ORDER BY id")).all()
+    assert [*map(tuple, rows)] == [("batch-1", None), (None, "rollout-1"), (None, "maintenance-1"), (None, None)]

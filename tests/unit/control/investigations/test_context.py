@@ -32,6 +32,6 @@ async def test_only_relevant_changes_are_in_the_diagnosis(site: Site) -> None:
 
 
 def test_facts_have_their_age(site: Site) -> None:
-    operation = site.transcript(site.place(vmid=100)).operation
+    operation = site.transcript(site.place(vmid=100)).order
     facts = site.write(lambda tx: context.system_context(tx, operation, site.now + timedelta(minutes=2)))["facts"]
     assert (facts["name"], facts["age_seconds"]) == ("web1", 120)

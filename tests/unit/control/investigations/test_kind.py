@@ -29,7 +29,7 @@ def test_an_agent_speaks_for_itself_only(site: Site) -> None:
 
 def test_the_target_fixes_the_scope(site: Site) -> None:
     records = [
-        investigation_kind.KIND.to_record(site.transcript(site.place(vmid=vmid)).operation) for vmid in ("", 100, 106)
+        investigation_kind.KIND.to_record(site.transcript(site.place(vmid=vmid)).order) for vmid in ("", 100, 106)
     ]
     assert [record.scope for record in records] == [
         Scope(),

@@ -1,0 +1,40 @@
+"""Rows of earlier releases lack keys, and are still shown and sent."""
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from nanny_ops.control.orders import order_kind
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.patch_order import PatchOptions
+
+OLDEST = {
+    "patch": {"mode": "apply", "timeout_seconds": 60},
+    "reboot": {"reason": "", "timeout_seconds": 60},
+    "prune": {"snapshots": [{"name": "nanny_1", "operation_id": "patch-1"}], "timeout_seconds": 60},
+    "investigation": {"issue": "It is slow.", "priority": "low"},
+}
+
+
+def stored(kind: str, request: dict[str, Any], result: dict[str, Any] | None = None) -> StoredOrder:
+    return StoredOrder("o-1", "t", "a", kind, "completed", "lxc:100", request, "u", 0, 0, 0, vmid=100, result=result)
+
+
+@pytest.mark.parametrize("result", [None, {}, {"of_a_later_release": 1}])
+@pytest.mark.parametrize("kind", OLDEST)
+def test_an_order_with_only_the_oldest_keys_is_shown_and_sent(kind: str, result: dict[str, Any] | None) -> None:
+    order = stored(kind, OLDEST[kind], result)
+    assert order_kind.find(kind).to_response(order).id == "o-1"
+    assert order_kind.record_of(order)["timeout_seconds"] > 0
+    assert order_kind.to_order(order).spec == OLDEST[kind]
+
+
+def test_options_that_were_not_stored_are_sent_with_their_defaults() -> None:
+    sent = order_kind.record_of(stored("patch", OLDEST["patch"]))
+    assert sent.items() >= msgspec.to_builtins(PatchOptions()).items()
+
+
+def test_a_patch_without_a_mode_is_never_sent() -> None:
+    with pytest.raises(msgspec.ValidationError, match="mode"):
+        order_kind.record_of(stored("patch", {"timeout_seconds": 60}))
