@@ -9,6 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, metrics, operations, packages
 from nanny_ops.control.db.tables.patch import order_events
 from nanny_ops.control.db.tables.proxmox import usage_days
+from nanny_ops.control.patching.store.unprotected_store import CAUSE
 
 #: Values that a query names at most; beyond that the caller filters.
 MAX_KEYS_PER_QUERY = 500
@@ -56,7 +57,8 @@ def orders_since(tx: Tx, teams: Collection[str], kind: str, since: int, limit: i
     columns = ("id", "agent_id", "target", "status", "outcome", "reason", "created_at")
     chosen = operations.c.team_id.in_(teams) & (operations.c.kind == kind) & (operations.c.created_at >= since)
     chosen &= func.coalesce(operations.c.request["mode"].as_string(), "") != "dry-run"
-    query = select(*(operations.c[name] for name in columns)).where(chosen)
+    protect = func.coalesce(operations.c.request["protect"].as_string(), "none").label("protect")
+    query = select(*(operations.c[name] for name in columns), protect, CAUSE.label("unprotected")).where(chosen)
     return tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(limit)).all()
 
 

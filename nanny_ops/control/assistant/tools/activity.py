@@ -18,7 +18,7 @@ from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import micros
-from nanny_ops.protocol.operation import GOOD, OPEN
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 from nanny_ops.protocol.rollout import FINAL_STATES
 
 #: Maximum number of recent rows that a tool searches.
@@ -53,6 +53,7 @@ class Orders(PeriodFilter):
     order: Literal["patch", "reboot"] = "patch"
     failed: bool = False
     unfinished: bool = Field(default=False, description="Only orders that wait or run")
+    unprotected: bool = Field(default=False, description="Only patches that ran without a snapshot or backup")
     invert: bool = Field(default=False, description="List the targets without a successful order instead")
 
 
@@ -73,13 +74,16 @@ def patch_history(view: FleetView, args: Orders) -> ToolResult:
         orders = [(target, row) for target, row in orders if row.outcome and row.outcome not in GOOD]
     if args.unfinished:
         orders = [(target, row) for target, row in orders if row.status in OPEN]
+    if args.unprotected:
+        orders = [(target, row) for target, row in orders if _was_unprotected(row)]
     rows = [
         target.row(
             ordered=minute(row.created_at / 1e6), outcome=row.outcome or row.status, reason=row.reason, order=row.id
         )
         for target, row in orders
     ]
-    noun = f"{'failed ' * args.failed}{'unfinished ' * args.unfinished}{args.order} order"
+    traits = [trait for trait in ("failed", "unfinished", "unprotected") if getattr(args, trait)]
+    noun = " ".join([*traits, args.order, "order"])
     summary = args.summarize(noun, [row["outcome"] for row in rows], capped=len(found) == SEARCHED)
     subjects = list(dict.fromkeys(target for target, _ in orders))
     if args.invert:
@@ -90,6 +94,11 @@ def patch_history(view: FleetView, args: Orders) -> ToolResult:
     elif rows and args.order == "patch":
         summary += " 'nanny-ops patch show ORDER' lists the packages, and the audit log has who ordered it."
     return ToolResult(summary=summary, rows=rows, subjects=[target.ref for target in subjects], sources=["/api/orders"])
+
+
+def _was_unprotected(order: Any) -> bool:
+    """Return whether a patch lacked the protection that it asked for, or asked for none and changed packages."""
+    return bool(order.unprotected) or (order.protect == "none" and order.outcome in {Outcome.OK, Outcome.PARTIAL})
 
 
 def failed_tasks(view: FleetView, args: Tasks) -> ToolResult:

@@ -56,6 +56,10 @@ which guests are in the prod group but have no HA? | inventory_search ha_status 
 what did the last patch run on web1 change? | patch_history | -
 how full is local-lvm on pve2? | storage_pools | -
 any news? | recent_events | -
+what failed last night? | patch_history failed_tasks | -
+did any migration fail? | failed_tasks | -
+which guests were patched without a snapshot? | patch_history | -
+why was openssl not installed on web1? | pending_updates | web1
 who patched web1? | patch_history | -
 what is being patched right now? | patch_history | -
 is heartbleed an issue for us? | security_updates | web1 web2

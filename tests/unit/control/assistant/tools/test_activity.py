@@ -27,3 +27,18 @@ def test_events_belong_to_a_guest(site: Site) -> None:
     site.database.write_now(lambda tx: fleet_events.emit(tx, place, [moved], micros(site.now)))
     assert [row["detail"] for row in site.call("recent_events", targets=["web1"]).rows] == ["from pve2, to pve1"]
     assert site.call("recent_events", tags=["dev"]).rows == []
+
+
+async def test_a_question_about_failures_finds_a_failed_patch(site: Site) -> None:
+    site.database.write_now(lambda tx: site.order(tx, "bad", "web2", request={"mode": "apply"}, outcome="timed_out"))
+    assert "1 failed patch order" in (await site.ask("did anything fail last night?")).results.report.markdown
+
+
+async def test_patches_without_protection_are_found(site: Site) -> None:
+    prefer = {"mode": "apply", "protect": "prefer-snapshot"}
+    site.database.write_now(lambda tx: site.order(tx, "safe", "web1", request=prefer))
+    site.database.write_now(lambda tx: site.order(tx, "lacked", "web2", request=prefer, result={"unprotected": "mp0"}))
+    site.database.write_now(lambda tx: site.order(tx, "bare", "db1", request={"mode": "apply"}))
+    assert {row["order"] for row in site.call("patch_history", unprotected=True).rows} == {"lacked", "bare"}
+    answer = (await site.ask("was anything updated without a backup?")).results.report.markdown
+    assert "2 unprotected patch orders" in answer
