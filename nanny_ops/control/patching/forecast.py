@@ -20,9 +20,10 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate, read_ahead
 from nanny_ops.control.fleet.store import proxmox_store, storage_store
-from nanny_ops.control.patching import forecast_protection
+from nanny_ops.control.patching import forecast_protection, package_pattern
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield, token_gap
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
@@ -33,6 +34,8 @@ from nanny_ops.protocol.policy import JobToken, PolicyReport
 
 #: Warnings in a list.
 MAX_WARNINGS = 20
+#: Package names that are checked; each may cost a search for similar ones.
+MAX_NAMES = 10
 #: What follows if a node does not allow a kind of order.
 WITHOUT = {
     "reboot": "it is patched, but not rebooted, which can halt the work",
@@ -73,6 +76,7 @@ class Forecast:
         self._closed: dict[str, str] = {}
         self._drafts: dict[object, tuple[str, str]] = {}
         self._storages: dict[str, dict[str, dict[str, storage_store.Storage]]] = {}
+        self._misspelt = _misspelt(tx, team_id, work.terms)
         read_ahead(tx, team_id, machines)
 
     def warnings(self, *, refusals: bool = False) -> list[str]:
@@ -106,7 +110,7 @@ class Forecast:
         ]
         if of_node or shield.by_token:
             self._ask_again(agent)
-        return Outlook(shield.kind, shield.gap, [*of_node, *shield.remarks], shield.own_gap)
+        return Outlook(shield.kind, shield.gap, [*of_node, *shield.remarks, *self._misspelt], shield.own_gap)
 
     def _shield(self, machine: Candidate, agent: Agent, token: JobToken) -> Shield:
         terms, summary = self._work.terms, machine.guest
@@ -212,6 +216,17 @@ class Forecast:
             for (node, name), row in storage_store.of_scope(self._tx, scope).items():
                 self._storages[scope].setdefault(node, {})[name] = row
         return self._storages[scope]
+
+
+def _misspelt(tx: Tx, team_id: str, terms: PatchTerms) -> list[str]:
+    """Name the packages to exclude or to install that no order has listed, if one with a similar name was listed."""
+    named = [*(("excludes", name) for name in terms.exclude), *(("selects", name) for name in terms.only)][:MAX_NAMES]
+    known = tx.found(("package names", team_id), lambda: package_store.names(tx, team_id)) if named else []
+    return [
+        f"No order has listed a package '{name}', so it probably {verb} nothing. Did you mean '{meant}'?"
+        for verb, name in named
+        if not package_pattern.is_known(name, known) and (meant := package_pattern.suggest(name, known))
+    ]
 
 
 def _forbidden(agent: Agent, rules: PolicyReport | None, kind: str) -> str:

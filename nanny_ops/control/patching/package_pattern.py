@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection
+from difflib import get_close_matches
 from fnmatch import fnmatchcase
 
 from nanny_ops.control.support.validators import is_package
@@ -27,3 +28,16 @@ def first_match(name: str, patterns: Collection[str]) -> str | None:
         return name
     bare = ARCHITECTURE.sub("", name)
     return next((pattern for pattern in patterns if fnmatchcase(name, pattern) or fnmatchcase(bare, pattern)), None)
+
+
+def is_known(pattern: str, known: Collection[str]) -> bool:
+    """Return whether a pattern matches one of these packages."""
+    return any(first_match(name, [pattern]) for name in known)
+
+
+def suggest(pattern: str, known: Collection[str]) -> str:
+    """Return the name or pattern that was probably meant by one that matches none of these; empty if none is near."""
+    wanted = pattern.lower()
+    if wanted not in known and any(name.startswith(wanted) for name in known):
+        return f"{wanted}*"
+    return next(iter(get_close_matches(wanted, known, n=1, cutoff=0.75)), "")

@@ -19,7 +19,8 @@ from nanny_ops.cli.operator.support.name_lookup import find_agent, is_vmid
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, show_one, warn
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.errors import Conflict, NannyError, SettingsError
+from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
 from nanny_ops.protocol.patch_order import DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
 
@@ -257,10 +258,10 @@ def _exclusions(typed: RawOptions) -> dict[str, Any]:
 
 def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
     agent, as_json = typed.agent, typed.as_json
-    if typed.backup_storage and typed.protect in {"none", "require-snapshot"}:
-        typer.echo("--backup-storage has no effect; it needs --protect prefer-snapshot or require-backup.", err=True)
     with connect() as client:
         agent_id, vmid = resolve_target(client, agent, guest)
+        if not typed.quiet:
+            warn(_forecast(client, agent_id, vmid, order))
         operation = client.place_patch({"agent_id": agent_id, "vmid": vmid, **order}, key=str(uuid.uuid4()))
         if typed.wait or typed.quiet:
             Waiter(client, typed.quiet, as_json).for_order(operation.id, guest or agent)
@@ -270,6 +271,22 @@ def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
             show_one(asdict(operation), as_json=True)
         else:
             typer.echo(operation.id)
+
+
+def _forecast(client: Client, agent_id: str, vmid: str, order: dict[str, Any]) -> list[str]:
+    """Return what will not work in a single order; a dry run with a protection is judged as the patch that follows."""
+    rehearsal = order["mode"] != "apply" and order["protect"] != "none"
+    if order["mode"] != "apply" and not (rehearsal or order["exclude"] or order["only"]):
+        return []
+    terms = {name: value for name, value in order.items() if name != "as_shown"}
+    terms |= {"mode": "apply"} if rehearsal else {}
+    try:
+        number = parse_vmid(vmid)
+        target = {"kinds": ["lxc", "qemu"], "vmids": [number]} if number else {"kinds": ["host"]}
+        found = client.place_batch({"order": terms, "select": {"agents": [agent_id], **target}, "dry": True})
+    except NannyError:  # the order itself names what is wrong with it
+        return []
+    return [f"With --apply: {text}" if rehearsal else text for text in found.warnings] if found.placed else []
 
 
 def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:

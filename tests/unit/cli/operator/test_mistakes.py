@@ -13,6 +13,7 @@ from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.events import fleet_events
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from tests.unit.cli.operator.support.test_repetition import COMMANDS
 from tests.unit.control.app_fixtures import EMAIL, fleet, order_command
@@ -125,3 +126,26 @@ def test_a_preview_names_the_event(run: Run, tmp_path: Path) -> None:
     (tmp_path / "a.ics").write_text(calendar(*events))
     shown = run(f"window preview --calendar {tmp_path}/a.ics --summary patch").stdout
     assert [title for title in TITLES if title in shown] == ["Patch web"]
+
+
+@pytest.mark.parametrize("target", ["--guest web1", "--agent pve1 --guest 100"])
+def test_a_single_order_has_the_forecast(run: Run, target: str) -> None:
+    line = f"patch run {target} --protect require-backup"
+    expected = run("patch run --name web1 --protect require-backup --apply --preview").stderr
+    assert "backup" in expected
+    assert run(f"{line} --apply").stderr == expected
+    assert run(line).stderr == expected.replace("Warning: ", "Warning: With --apply: ")
+
+
+@pytest.mark.parametrize("command", ["rollout start --name web1", "patch run --name web1", "patch run --guest web1"])
+def test_an_unused_backup_storage_is_named_once(run: Run, command: str) -> None:
+    assert run(f"{command} --apply --backup-storage nas").stderr.count("has no effect") == 1
+
+
+@pytest.mark.parametrize("command", ["patch run --guest web1", "patch run --tag web", "rollout start --tag web"])
+def test_a_misspelt_package_is_named(run: Run, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(package_store, "names", lambda _tx, _team: ["openssl", "linux-image-amd64"])
+    said = run(f"{command} --exclude opensl,linux-image,openssl,unheard-of").stderr
+    assert "package 'opensl', so it probably excludes nothing. Did you mean 'openssl'?" in said
+    assert "Did you mean 'linux-image*'?" in said
+    assert said.count("No order has listed") == 2
