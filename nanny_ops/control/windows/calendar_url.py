@@ -1,6 +1,7 @@
 """URLs of calendars are stored encrypted, since their password, path or query is the key to the calendar."""
 
 from dataclasses import replace
+from urllib.parse import urlsplit
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.support import outbound, secret_box
@@ -27,6 +28,15 @@ def unseal(tx: Tx, calendar: Calendar) -> str:
     if url is None:
         raise Conflict("Its URL was encrypted with another secret_key; give the URL again.")
     return url.decode()
+
+
+def may_be_guessed(tx: Tx, calendar: Calendar) -> bool:
+    """Return whether a URL may hold a password that a person chose, which its digest would let one guess offline."""
+    try:
+        parts = urlsplit(unseal(tx, calendar))
+    except Conflict:
+        return True
+    return "@" in parts.netloc or "=" in parts.query
 
 
 def seal_stored(tx: Tx) -> None:

@@ -17,7 +17,7 @@ from nanny_ops.control.windows.store import Calendar, Window
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol import window as wire
 from nanny_ops.protocol.clock import micros, stamp
-from nanny_ops.protocol.window import WindowPreview, WindowRequest
+from nanny_ops.protocol.window import CalendarSource, WindowPreview, WindowRequest
 
 WINDOWS = definition.Definitions("window", window_store.find)
 Loaded = tuple[Window, Occurrences]
@@ -120,13 +120,30 @@ def page(tx: Tx, person: Person, limit: int, offset: int, name: str, now: dateti
 def load_page(tx: Tx, person: Person, limit: int, offset: int, name: str) -> tuple[list[Loaded], int]:
     """Return the same page before its occurrences are computed, which needs no transaction."""
     found, total = window_store.page(tx, person.teams, limit, offset, name)
-    return [(window, occurrence.load(tx, window.id)) for window in found], total
+    return [_load_for(tx, person, window) for window in found], total
 
 
 def load(tx: Tx, person: Person, key: str) -> Loaded:
     """Return a window by its ID or name, with what computes its occurrences. Raises NotFound, ValidationFailed."""
-    window = visible(tx, person, key)
-    return window, occurrence.load(tx, window.id)
+    return _load_for(tx, person, visible(tx, person, key))
+
+
+def _load_for(tx: Tx, person: Person, window: Window) -> Loaded:
+    """Withhold from viewers each digest that would let them guess a password; Ansible compares by the others."""
+    found = occurrence.load(tx, window.id)
+    if window.team_id in person.teams_as("operator"):
+        return window, found
+    secret = {item.digest for item in found.calendars if calendar_url.may_be_guessed(tx, item)}
+    if not secret:
+        return window, found
+
+    def shown(source: CalendarSource) -> CalendarSource:
+        return replace(source, digest="") if source.digest in secret else source
+
+    whole = found.window
+    blackouts = replace(whole.blackouts, calendars=[shown(source) for source in whole.blackouts.calendars])
+    partial = replace(whole, calendar=whole.calendar and shown(whole.calendar), blackouts=blackouts)
+    return window, Occurrences(partial, found.calendars)
 
 
 def to_response(window: Window, occurrences: Occurrences, now: datetime) -> wire.Window:

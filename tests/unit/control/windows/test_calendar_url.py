@@ -1,8 +1,10 @@
 """The URL of a calendar is not stored in clear, also if an earlier release has done so."""
 
 import base64
+import hashlib
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
@@ -88,3 +90,16 @@ async def test_the_events_of_an_earlier_release_are_read_again(night: ScheduledF
     night.now = night.now.replace(hour=12)
     midnight = micros(night.now.replace(month=2, day=1, hour=0))
     assert (await refreshed(night, events=[[midnight, midnight, ""]], note=None)).next.start[:10] == "2026-02-02"
+
+
+async def test_a_viewer_gets_no_digest_of_a_url_with_a_password(night: ScheduledFleet, url: str) -> None:
+    def digests(role: str) -> set[str]:
+        person = replace(PERSON, roles=dict.fromkeys(PERSON.roles, role))
+        listed = night.database.read_now(lambda tx: window_service.page(tx, person, 1, 0, "", night.now))[0][0]
+        one = night.database.read_now(lambda tx: window_service.load(tx, person, "night"))[1].window
+        return {window.blackouts.calendars[0].digest for window in (listed, one)}
+
+    await save(night, {"url": url})
+    assert (digests("viewer"), digests("operator")) == ({""}, {hashlib.sha256(url.encode()).hexdigest()})
+    await refreshed(night, url=url.replace("ops:hunter2@", ""), sealed="")
+    assert digests("viewer") == digests("operator")
