@@ -5,16 +5,20 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.support import short_id
+from nanny_ops.client import Client
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.prune import KeptSnapshot, Pruning
 from tests.unit.cli.operator.support.test_repetition import COMMANDS
 from tests.unit.control.app_fixtures import EMAIL, fleet, order_command
 from tests.unit.control.batch_site import TEAM
@@ -149,3 +153,46 @@ def test_a_misspelt_package_is_named(run: Run, command: str, monkeypatch: pytest
     assert "package 'opensl', so it probably excludes nothing. Did you mean 'openssl'?" in said
     assert "Did you mean 'linux-image*'?" in said
     assert said.count("No order has listed") == 2
+
+
+def test_a_rollout_repeats_its_warnings_when_it_starts(run: Run) -> None:
+    said = run("rollout start --name web1 --apply --protect require-backup").stderr
+    assert "Warning: web1: No recent backup is known" in said
+
+
+@pytest.mark.parametrize(("why", "watch", "code"), [("refused", True, 1), ("in_use", True, 0), ("refused", False, 0)])
+def test_watching_a_refused_prune_fails(
+    run: Run, monkeypatch: pytest.MonkeyPatch, why: Any, watch: bool, code: int
+) -> None:
+    spared = KeptSnapshot(snapshot_id="s", name="nanny-9", vmid="100", why=why, reason="It stays.")
+    answered = Pruning(dry=False, keep=0, older_than_hours=None, orders=[], spared=[spared])
+    monkeypatch.setattr(Client, "prune", lambda *_: answered)
+    assert run(f"snapshot prune {'--watch' * watch}").exit_code == code
+
+
+@pytest.mark.parametrize(
+    ("place", "name", "fields"),
+    [
+        ("maintenances", "pve2", {"nodes": [{"name": "pve1"}, {"name": "pve2"}], "finished_at": None}),
+        ("playbook-runs", "site", {"playbook": "site", "outcome": None}),
+        ("play-reports", "site", {"playbook": "site"}),
+        ("releases", "1.2.0", {"version": "1.2.0"}),
+        ("signing-keys", "laptop", {"name": "laptop", "retired_at": None}),
+    ],
+)
+def test_names_are_looked_up_in_fields_that_the_lists_have(
+    fleet: Any, place: str, name: str, fields: dict[str, Any]
+) -> None:
+    document = fleet.app.openapi()
+
+    def properties(schema: dict[str, Any]) -> Any:
+        return document["components"]["schemas"][schema["$ref"].rpartition("/")[2]]["properties"]
+
+    listing = document["paths"][f"/api/{place}"]["get"]
+    page = listing["responses"]["200"]["content"]["application/json"]["schema"]
+    rows = page if "items" in page else next(field for field in properties(page).values() if "items" in field)
+    listed = properties(rows["items"])
+    assert fields.keys() <= listed.keys()
+    assert short_id.NAMED[place].query in {"", *(parameter["name"] for parameter in listing["parameters"])}
+    client = Mock(rows=Mock(return_value=[{"id" if "id" in listed else "key_id": "found", **fields}]))
+    assert [short_id._find_named(client, [place], text) for text in (name, "other")] == ["found", ""]

@@ -8,6 +8,7 @@ import pytest
 import typer
 
 from nanny_ops.cli.operator.patching import patch_batch
+from nanny_ops.cli.operator.patching.patch_wait import Waiter
 from nanny_ops.client import Client
 from nanny_ops.client.response import record
 from nanny_ops.protocol.patch import PatchTerms
@@ -25,9 +26,10 @@ BATCH = PatchBatch(
 class Answers:
     """A client whose batch ends."""
 
-    def __init__(self, outcome: str) -> None:
-        target = replace(TARGET, status="completed", outcome=outcome)
-        self._ended = replace(BATCH, state="ended", summary={outcome: 1}, targets=[target])
+    def __init__(self, outcome: str, **more: Any) -> None:
+        target = replace(TARGET, status="completed", outcome=outcome, **more)
+        bare = int(bool(target.unprotected))
+        self._ended = replace(BATCH, state="ended", summary={outcome: 1}, targets=[target], unprotected=bare)
         told = {"operation_id": "p1", "target": "lxc:100", "reason": "", "silent_since": None}
         self._events = [
             ("status", {**told, "status": "running", "outcome": None}),
@@ -35,7 +37,7 @@ class Answers:
             ("end", {"id": "batch-1", "summary": {outcome: 1}}),
         ]
 
-    def watch(self, noun: str, key: str, _lost: Any) -> Any:
+    def watch(self, noun: str, key: str, _lost: Any = None) -> Any:
         assert (noun, key) == ("patch-batches", "batch-1")
         return iter(self._events)
 
@@ -68,3 +70,17 @@ def test_what_did_not_end_well_is_the_exit_code(capsys: pytest.CaptureFixture[st
 def test_an_answer_of_a_later_release_is_read_too() -> None:
     values = json.loads(json.dumps({**asdict(BATCH), "colour": "red"}))
     assert record(PatchBatch, values) == BATCH
+
+
+@pytest.mark.parametrize("quiet", [False, True])
+@pytest.mark.parametrize("cause", ["", "Bind mounts prevent it: mp0."])
+def test_a_patch_without_its_protection_is_named_and_succeeds(
+    capsys: pytest.CaptureFixture[str], cause: str, quiet: bool
+) -> None:
+    client = cast("Client", Answers("ok", unprotected=cause, reason=f"4 packages. {cause}"))
+    with pytest.raises(typer.Exit) as ended:
+        Waiter(client, quiet, as_json=False).for_batch(BATCH)
+    said = capsys.readouterr()
+    assert ended.value.exit_code == 0
+    assert ("web1: ok: 4 packages. Bind mounts" in said.err) is (quiet and bool(cause))
+    assert ("ok, unprotected" in said.out) is (not quiet and bool(cause))
