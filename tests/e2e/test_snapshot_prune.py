@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.maintenance.obstacle import obstacle
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.fault import Fault, Refuse, on
@@ -21,6 +23,8 @@ from nanny_ops.machine.proxmox import snapshot
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.verbs import ProxmoxAccess
+from nanny_ops.protocol.drain import DrainDisk, DrainGuest
+from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import keepers
 from tests.e2e.site import LONG_PAUSE, Site, until
@@ -180,3 +184,18 @@ def test_a_supervisor_that_dies_over_a_snapshot_leaves_one_that_is_found_and_goe
 def _kill(folder: Path) -> None:
     for pid in keepers(folder):
         os.kill(pid, signal.SIGKILL)
+
+
+def test_the_command_that_a_maintenance_plan_offers_removes_ours(site: Site) -> None:
+    assert protected(site)["outcome"] == "ok"
+    name = ours(site)[-1]
+    disk = DrainDisk(volume="thin:disk", storage="thin", size=1, shared=False, snapshots=[name])
+    guest = DrainGuest(vmid=site.post.vmid, kind="lxc", node=socket.gethostname(), running=True, disks=[disk])
+    _, remedy = obstacle(guest, MaintenanceOptions(), standalone=False)
+    code, said = typed(site, *remedy.split("'")[1].split()[2:])
+    assert (code, name in ours(site)) == (0, False), said
+
+
+def test_a_patch_that_keeps_no_snapshot_leaves_none(site: Site) -> None:
+    done = protected(site, snapshot_keep=0)
+    assert (done["outcome"], done["report"]["protection"]["name"] in ours(site)) == ("ok", False)

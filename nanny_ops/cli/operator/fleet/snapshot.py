@@ -14,7 +14,7 @@ from nanny_ops.cli.operator.support.name_lookup import find_agent
 from nanny_ops.cli.operator.support.short_id import UUID
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, moment, show, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import SettingsError
+from nanny_ops.errors import Conflict, SettingsError
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.prune import Prune, Pruning
 from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
@@ -157,8 +157,14 @@ def _where(client: Client, guest: str, agent: str, cluster: str) -> dict[str, st
     if agent:
         found["agent_id"] = find_agent(client, agent)["agent_id"]
     if guest:
-        known = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
-        found["guest_id"] = known["id"]
+        known = client.inventory("guests", 100_000)
+        try:
+            chosen = proxmox.pick(known, guest, proxmox.GUEST_NAMES, "guest")
+        except Conflict:  # each cluster has its own numbers
+            within = [row for row in known if found.get("agent_id") in (None, row["agent_id"])]
+            within = [row for row in within if cluster in ("", row["cluster"], row["cluster_name"])]
+            chosen = proxmox.pick(within, guest, proxmox.GUEST_NAMES, "guest")
+        found["guest_id"] = chosen["id"]
     return found
 
 

@@ -1,10 +1,13 @@
 """What a person is told of snapshots, and which ages may be typed."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
+from nanny_ops.cli.operator.fleet import snapshot
 from nanny_ops.cli.operator.fleet.snapshot import _print_pruning, summary
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.prune import KeptSnapshot, Prune, Pruning, Removal
 from nanny_ops.protocol.snapshot import SnapshotRow
 
@@ -47,3 +50,13 @@ def test_a_refused_removal_is_not_called_nothing_to_remove(capsys: pytest.Captur
     assert "nothing to remove" not in said
     assert "Nothing is removed" in said
     assert "The policy forbids it." in said
+
+
+def test_the_agent_or_cluster_decides_between_guests_of_one_number(monkeypatch: pytest.MonkeyPatch) -> None:
+    guests = [{"id": f"guest-{n}", "vmid": 100, "agent_id": n, "cluster": f"c-{n}", "cluster_name": n} for n in "ab"]
+    client = SimpleNamespace(inventory=lambda *_: guests)
+    monkeypatch.setattr(snapshot, "find_agent", lambda _client, name: {"agent_id": name})
+    assert snapshot._where(client, "100", "b", "")["guest_id"] == "guest-b"
+    assert snapshot._where(client, "100", "", "a")["guest_id"] == "guest-a"
+    with pytest.raises(Conflict):
+        snapshot._where(client, "100", "", "")
