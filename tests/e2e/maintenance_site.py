@@ -66,7 +66,7 @@ class MaintenanceSite(Site):
         (home / "boot_id").write_text(f"{uuid.uuid4()}\n")
         (home / "node.toml").write_text(POLICY)
         path = f"{home}/bin:{agent.node.bin_dir}:{os.environ['PATH']}"
-        agent.settings = {"PATH": path, "NANNY_AGENT_POLICY_FILE": str(home / "node.toml")}
+        agent.settings = {**agent.settings, "PATH": path, "NANNY_AGENT_POLICY_FILE": str(home / "node.toml")}
         agent.prefix = ("unshare", "--uts", "--mount", "sh", "-c", ISOLATE, "sh", agent.node.name, str(home))
         super().enlist(post)
 
