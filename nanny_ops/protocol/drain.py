@@ -161,10 +161,12 @@ class ClusterReading:
     gates: Annotated[list[Gate], MaxLen(16)]
     peers: Annotated[list[DrainPeer], MaxLen(256)]
     guests: Annotated[list[DrainGuest], MaxLen(2 * MAX_GUESTS)]
-    #: Whether the HA manager moves guests to nodes with less load; read only if a guest is managed.
+    #: Whether the HA manager moves guests to nodes with less load.
     rebalancing: bool = False
     #: Whether HA manages any guest of the cluster; read only if it cannot spare this node's votes, null if unknown.
     has_ha: bool | None = None
+    #: Settings that an earlier maintenance has changed and not undone; the next restoration of the node undoes them.
+    left_over: Names = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

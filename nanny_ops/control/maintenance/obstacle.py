@@ -17,6 +17,7 @@ _CLONE = re.compile(r"[:/]base(?:vol)?-\d+-[^/]*/")
 _OWNER = re.compile(r"[:/](?:vm|subvol)-(\d+)-[^/]*$")
 #: Snapshots that a reason names.
 NAMED = 3
+PRUNE = "nanny-ops snapshot prune"
 
 
 def obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool) -> tuple[str, str]:
@@ -91,7 +92,7 @@ def _snapshots_in_the_way(guest: DrainGuest) -> list[str]:
 
 
 def _removal(guest: DrainGuest, names: list[str]) -> str:
-    command = f"'nanny-ops snapshot prune --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
+    command = f"'{PRUNE} --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
     ours = [name for name in names if name.startswith(PREFIX)]
     if ours == names:
         return f"remove these snapshots of earlier patches with {command}"

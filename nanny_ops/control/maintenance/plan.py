@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from dataclasses import replace
 
-from nanny_ops.control.maintenance.obstacle import free_memory, local_disks, obstacle, shortfall, space
+from nanny_ops.control.maintenance.obstacle import PRUNE, free_memory, local_disks, obstacle, shortfall, space
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode, MaintenanceOptions, Method
 
@@ -13,6 +13,11 @@ DOWNTIME_OPTION = "--allow-downtime"
 OUTDATED = (
     "The agent is outdated: whether snapshots, hook scripts or HA rules keep a guest from moving is unknown, a failed "
     "migration is not undone, and a reboot starts stopped guests with onboot. Update it first."
+)
+LEFT_OVER = "An earlier maintenance has not restored this node; the next one that drains it undoes what is left of"
+KEEP_NO_SNAPSHOT = (
+    "Guests that are patched with --snapshot-keep 0 keep no snapshot after a successful patch, so that none blocks a "
+    "scheduled maintenance."
 )
 QUORUM_LOSS = (
     "During the reboot the other node has no quorum: its guests keep running, but none can be started, changed or "
@@ -94,7 +99,13 @@ def notes(node: MaintenanceNode, reading: ClusterReading) -> list[str]:
         "The HA failback of these guests is off meanwhile": [vmid for vmid, rules in moving if rules.failback],
     }
     found = [f"{text}: {', '.join(map(str, vmids))}." for text, vmids in lists.items() if vmids]
-    return [*found, *(["The rebalancing of HA is off meanwhile."] if reading.rebalancing else [])]
+    if reading.rebalancing:
+        found.append("The rebalancing of HA is off meanwhile.")
+    if reading.left_over:
+        found.append(f"{LEFT_OVER}: {', '.join(reading.left_over)}.")
+    if any(PRUNE in guest.reason for guest in node.guests):
+        found.append(KEEP_NO_SNAPSHOT)
+    return found
 
 
 def locate(placements: list[GuestPlacement], reading: ClusterReading) -> list[GuestPlacement]:

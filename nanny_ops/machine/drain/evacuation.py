@@ -10,6 +10,7 @@ from pathlib import Path
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine import target_lock
+from nanny_ops.machine.drain import guest_task
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import ceph_status, read_gate
 from nanny_ops.machine.drain.ha_manager import HaManager
@@ -127,11 +128,10 @@ class Evacuation:
         return [(vmid, delay) for _, vmid, delay in sorted(ranked)]
 
     def _start(self, vmid: int, delay: int) -> None:
-        ran = self._migrator.runs(vmid)
         self._migrator.start(vmid)
         self._unstarted.remove(vmid)
-        if delay and self._unstarted and not ran:
-            self._cluster.pace.sleep(max(0, min(delay, self._migrator.seconds_left)))
+        if delay and self._unstarted:  # also if the boot has started it, and is itself still waiting
+            self._cluster.pace.sleep(max(0, min(delay - self._migrator.uptime(vmid), self._migrator.seconds_left)))
 
     def _set_onboot(self, vmid: int, *, enabled: bool) -> None:
         """Keep the boot from starting a stopped guest, or undo that."""
@@ -172,8 +172,15 @@ class Evacuation:
         def hand_back(vmid: int) -> None:
             nodes = {guest.node for other in self._ha.bundle(vmid) if (guest := self._migrator.find(other))}
             if len(nodes) <= 1 and not (self._cluster.node in nodes and self._ha.in_mode):
-                self._ha.hand_back(vmid, running=self._migrator.runs(vmid))
+                self._ha.hand_back(vmid, to_run=self._migrator.runs(vmid) or self._went_down(vmid))
 
         for vmid in self._journal.vmids(IGNORED):
             if vmid not in but and vmid not in self._journal.vmids(MOVING):
                 self._attempt(f"Guest {vmid}", partial(hand_back, vmid))
+
+    def _went_down(self, vmid: int) -> bool:
+        """Return whether HA would have started a guest again, had it not ignored it; if so, note that."""
+        if self._migrator.find(vmid) is None or guest_task.stopped_on_request(self._cluster, vmid):
+            return False
+        self.notes.append(f"Guest {vmid} went down while HA ignored it; HA starts it again.")
+        return True

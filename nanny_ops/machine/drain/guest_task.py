@@ -13,6 +13,7 @@ _ERROR = re.compile(r"(?:TASK )?ERROR: (?:migration aborted \(duration [\d:]+\):
 _REFUSED = re.compile(r"can't migrate local ")
 #: Errors that only point to what a program has printed before.
 _POINTER = re.compile(r"check log|command .*failed")
+_STOP, _START = re.compile(r"(?:qm|vz)(?:stop|shutdown|suspend)"), re.compile(r"(?:qm|vz)(?:start|reboot|resume)")
 
 
 def run(cluster: ClusterAccess, path: str, seconds: float, **parameters: object) -> tuple[task.Upid | None, str]:
@@ -35,6 +36,20 @@ def cause_since(cluster: ClusterAccess, request: task.Upid, nodes: list[str]) ->
     rows = [row for node in nodes for row in cluster.api.get(f"nodes/{node}/tasks", **wanted)]
     first = min(reversed(rows), key=lambda row: row["starttime"], default=None)
     return cause(task.log(cluster.api, task.Upid.parse(first["upid"]))) if first else ""
+
+
+def stopped_on_request(cluster: ClusterAccess, vmid: int) -> bool:
+    """Return whether somebody has asked for a guest that is down to be stopped. Raises ProxmoxError.
+
+    A crash of the guest or its node leaves no task. The shutdown of a node does, but within its task ``stopall``.
+    """
+    tasks = [row for node in cluster.online for row in cluster.api.get(f"nodes/{node}/tasks", vmid=vmid, limit=1000)]
+    power = [row for row in tasks if _STOP.fullmatch(row["type"]) or _START.fullmatch(row["type"])]
+    last = max(power, key=lambda row: row["starttime"], default=None)
+    if last is None or not _STOP.fullmatch(last["type"]):
+        return False
+    shutdowns = cluster.api.get(f"nodes/{last['node']}/tasks", typefilter="stopall")
+    return not any(row["starttime"] <= last["starttime"] <= row.get("endtime", 0) for row in shutdowns)
 
 
 def cause(log: list[str]) -> str:

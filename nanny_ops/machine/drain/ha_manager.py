@@ -78,11 +78,11 @@ class HaManager:
         if sids and not cluster.wait(dropped, ha.ROUNDS):
             raise ProxmoxError(f"The HA manager still manages {', '.join(sids.values())}; see 'ha-manager status'.")
 
-    def hand_back(self, vmid: int, *, running: bool) -> None:
-        """Undo :meth:`ignore`; a guest that somebody has stopped meanwhile stays stopped."""
-        if resource := self.config.resources.get(vmid):
-            state = "started" if running else "stopped"
-            self._cluster.root().put(f"cluster/ha/resources/{resource['sid']}", state=state)
+    def hand_back(self, vmid: int, *, to_run: bool) -> None:
+        """Undo :meth:`ignore`, unless somebody has set another state meanwhile."""
+        for row in self._cluster.api.get("cluster/ha/resources"):
+            if row["sid"].endswith(f":{vmid}") and row.get("state") == "ignored":
+                self._cluster.root().put(f"cluster/ha/resources/{row['sid']}", state="started" if to_run else "stopped")
         self._journal.remove(f"{IGNORED}{vmid}")
 
     @property

@@ -22,10 +22,23 @@ ONBOOT, IGNORED = "onboot:", "ignored:"
 FAILBACK, REBALANCE = "failback:", "rebalance:"
 #: Prefixes of a guest's ID and times: when its unfinished migration began; from when to when a failed one left it down.
 _SINCE, _DOWN = "since:", "down:"
+#: The entries that are settings of the cluster, and how a plan names them.
+_SETTINGS = {
+    NOOUT: "Ceph's flag noout",
+    HA_MODE: "the HA maintenance mode",
+    ONBOOT: "onboot off for guest {}",
+    IGNORED: "the HA state ignored of guest {}",
+    FAILBACK: "failback off for {}",
+    REBALANCE: "{} off",
+}
 
 
 class Journal:
-    """The entries of one maintenance; those of an earlier one are dropped. Thread-safe."""
+    """The entries of one maintenance. Thread-safe.
+
+    It takes over the settings that an earlier one has not undone, because it was aborted by force or the control plane
+    has lost it. Otherwise they would count as an admin's, and stay for ever. That one's guests stay where they are.
+    """
 
     def __init__(self, jobs_dir: Path, maintenance_id: str) -> None:
         """Read the file. Raises MachineError, OSError."""
@@ -36,7 +49,16 @@ class Journal:
             stored = {}
         except msgspec.DecodeError as error:
             raise MachineError(f"{self._path} is damaged; restore the node by hand and delete it.") from error
-        self.entries = stored.get(maintenance_id, frozenset())
+        earlier = (entry for key, entries in stored.items() if key != maintenance_id for entry in entries)
+        inherited = sorted(entry for entry in earlier if entry.startswith(tuple(_SETTINGS)))
+        self.entries = stored.get(maintenance_id, frozenset(inherited))
+        #: Names of the settings that were taken over; empty once this maintenance has written the file.
+        self.inherited = [
+            text.format(entry.removeprefix(prefix))
+            for prefix, text in _SETTINGS.items()
+            for entry in inherited
+            if entry.startswith(prefix)
+        ]
 
     @property
     def guests(self) -> list[int]:

@@ -58,6 +58,10 @@ class Migrator:
         """Return whether a guest runs, wherever it is."""
         return self._status(vmid).get("status") == "running"
 
+    def uptime(self, vmid: int) -> float:
+        """Return the seconds since a guest has started; 0 if it does not run."""
+        return float(self._status(vmid).get("uptime", 0))
+
     def move(self, vmid: int, target: str, failed: Callable[[], None] = lambda: None) -> str:
         """Move a guest off or onto this node and keep it running or stopped; return a note if it is not as planned.
 
@@ -97,7 +101,7 @@ class Migrator:
                 problem = guest_task.cause_since(self.cluster, request, [guest.node])
             if not self.runs(vmid):
                 raise ProxmoxError(f"It is stopped on {self._node(vmid)} and does not start{_because(problem)}")
-        self.journal.end_move(vmid, up_since=self.cluster.now() - self._status(vmid).get("uptime", 0))
+        self.journal.end_move(vmid, up_since=self.cluster.now() - self.uptime(vmid))
 
     def _move(self, guest: Guest, target: str, failed: Callable[[], None], *, to_run: bool) -> str:
         vmid, slow = guest.vmid, False

@@ -34,7 +34,8 @@ def read(cluster: ClusterAccess, also: Collection[int], journal: Journal | None 
         gates=read_gates(cluster),
         peers=_with_cpus(cluster, peers) if any(guest.host_cpu for guest in guests) else peers,
         guests=guests,
-        rebalancing=any(guest.ha for guest in guests) and bool(ha_manager.rebalancing(cluster.api)),
+        rebalancing=bool(cluster.api.get("cluster/ha/resources") and ha_manager.rebalancing(cluster.api)),
+        left_over=journal.inherited if journal else [],
     )
 
 

@@ -304,3 +304,42 @@ def test_guests_that_stayed_are_started_after_a_late_or_paused_reboot(site: Site
     else:
         site.machines["pve1"].reboot_outcome = "timed_out"
     assert (rest(site, {104}).state, site.pve.done("vzstart")) == (state, [("vzstart", 104, "OK")])
+
+
+def test_the_next_maintenance_undoes_what_a_forced_abort_has_left(site: Site) -> None:
+    pve = site.pve
+    pve.add(104, ha=True, mp0="/srv,mp=/srv")
+    pve.add(105, onboot=1)
+    pve.add(106, "qemu", "pve2", ha=True)
+    pve.stop(105)
+    pve.state.crs = crs = {"ha": "static", "ha-auto-rebalance": "1"}
+    before = settings(pve)
+    site.before_job = lambda _node, step: setattr(
+        site.machines["pve1"], "outcome", "script_failed" if step == "apply" else "ok"
+    )
+    site.patch("pve1", **ALL)
+    assert (site.after().state, pve.state.ha_maintenance) == ("halted", {"pve1"})
+    site.do("abort", force=True)
+    site.before_job, site.machines["pve1"].outcome = lambda _node, _step: None, "ok"
+    site.patch("pve1", **ALL)
+    ended = rest(site, {104, 106})
+    assert (ended.outcome, settings(pve), pve.state.crs) == ("ok", before, crs)
+
+
+def test_the_plan_names_what_is_left_over_and_what_it_switches_off_elsewhere(site: Site) -> None:
+    site.pve.add(105, onboot=1)
+    site.pve.add(106, "qemu", "pve2", ha=True)
+    site.pve.stop(105)
+    site.pve.evacuate({}, stopped=[105])
+    site.pve.state.crs = {"ha-rebalance-on-start": "1"}
+    site.patch("pve1", policy={"mode": "dry-run"})
+    rebalancing, left = site.after().nodes[0].notes
+    assert rebalancing == "The rebalancing of HA is off meanwhile."
+    assert left.endswith("what is left of: the HA maintenance mode, onboot off for guest 105.")
+
+
+def test_the_plan_says_how_our_snapshots_block_no_schedule(site: Site) -> None:
+    site.pve.add(104, storage="thin")
+    site.pve.snapshot(104, "nanny-before")
+    site.patch("pve1", policy={"mode": "dry-run"})
+    assert "--snapshot-keep 0" in site.after().nodes[0].notes[0]

@@ -43,6 +43,19 @@ def test_guests_come_back_in_their_startup_order(tmp_path: Path) -> None:
     assert since["102"] - since["103"] >= 90
 
 
+def test_the_delay_of_a_guest_that_the_boot_has_started_is_waited_for(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101, startup="order=1,up=90", onboot=1)
+    pve.add(102, startup="order=2", onboot=0)
+    pve.evacuate({}, staying=[101, 102])
+    pve.stop(101)
+    pve.stop(102)
+    pve.access().root().post("nodes/pve1/lxc/101/status/start")
+    assert pve.do("start", guests=[101, 102]).outcome == "ok"
+    since = {task.vmid: task.starttime for task in pve.tasks.of("pve1")}
+    assert since["102"] - since["101"] >= 80
+
+
 def test_a_guest_that_ha_does_not_bring_back_is_migrated(node: Node) -> None:
     node.evacuate(201)
     node.state.ha["vm:201"] = HaResource("vm:201")

@@ -63,10 +63,48 @@ def test_a_guest_that_was_stopped_while_ignored_is_handed_back_stopped(tmp_path:
     pve = SimulatedPve(tmp_path)
     pve.add(103, ha=True)
     pve.evacuate({}, staying=[103])
-    pve.stop(103)
+    pve.access().root().post("nodes/pve1/lxc/103/status/shutdown")
+    pve.reboot("pve1")
     pve.do("restore")
     pve.rounds(5)
     assert (pve.running(), pve.state.ha["ct:103"].wanted) == ({}, "stopped")
+
+
+@pytest.mark.parametrize("orderly", [False, True])
+def test_one_that_went_down_with_an_unplanned_reboot_runs_again(tmp_path: Path, orderly: bool) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(103, ha=True, onboot=0)
+    pve.evacuate({}, staying=[103])
+    if orderly:  # the real stopall shuts each guest down by a task of its own
+        root = pve.access().root()
+        root.post("nodes/pve1/lxc/103/status/shutdown")
+        root.post("nodes/pve1/stopall")
+        [shutdown], [stopall] = ([t for t in pve.tasks.of("pve1") if t.kind == k] for k in ("vzshutdown", "stopall"))
+        stopall.starttime = shutdown.starttime
+    pve.reboot("pve1")
+    assert "went down while HA ignored it" in pve.do("restore").reason
+    pve.rounds(5)
+    assert (pve.running(), pve.state.ha["ct:103"].wanted) == ({103: "pve1"}, "started")
+
+
+def test_one_that_was_stopped_on_another_node_returns_stopped(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101, ha=True)
+    pve.add(102, ha=True).behaviour.unreachable = {"pve3"}
+    pve.state.ha_rules["pair"] = HaRule("pair", ("ct:101", "ct:102"), affinity="positive")
+    pve.evacuate({101: "pve3", 102: "pve3"})
+    pve.access().root().post("nodes/pve3/lxc/101/status/shutdown")
+    pve.do("restore")
+    pve.rounds(5)
+    assert (pve.running(), pve.state.ha["ct:101"].wanted) == ({102: "pve1"}, "stopped")
+
+
+def test_a_state_that_an_admin_has_set_meanwhile_stays(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(103, ha=True)
+    pve.evacuate({}, staying=[103])
+    pve.access().root().put("cluster/ha/resources/ct:103", state="disabled")
+    assert (pve.do("restore").outcome, pve.state.ha["ct:103"].wanted) == ("ok", "disabled")
 
 
 def test_the_mode_ends_although_the_local_manager_stays_in_its_state(tmp_path: Path) -> None:

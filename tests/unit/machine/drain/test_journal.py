@@ -1,4 +1,4 @@
-"""The journal outlives a process, but not its maintenance."""
+"""The journal outlives a process; only its settings outlive their maintenance."""
 
 from pathlib import Path
 
@@ -11,6 +11,7 @@ from nanny_ops.machine.drain.journal import HOME, NAME, NOOUT, Journal
 def test_entries_belong_to_one_maintenance(tmp_path: Path) -> None:
     Journal(tmp_path / "jobs", "one").add(NOOUT, f"{HOME}100")
     assert (Journal(tmp_path / "jobs", "one").guests, Journal(tmp_path / "jobs", "two").guests) == ([100], [])
+    assert Journal(tmp_path / "jobs", "two").entries == {NOOUT}
 
 
 def test_a_damaged_file_is_not_taken_for_an_empty_one(tmp_path: Path) -> None:
