@@ -1,5 +1,6 @@
 """Node maintenance: start, pause, resume, abort and show. Its steps are in ``maintenance_step``."""
 
+import uuid
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Any
@@ -122,6 +123,7 @@ def start(
     *,
     schedule_id: str = "",
     not_after: datetime | None = None,
+    occurrence: int | None = None,
 ) -> StoredOrder:
     """Start a maintenance. Raises Forbidden, NotFound, Conflict, ValidationFailed, NoScriptForTarget."""
     found = _find_agents(tx, person, request)
@@ -133,6 +135,10 @@ def start(
         started_at=micros(now),
         result=msgspec.to_builtins(maintenance_store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
     )
+    # If the database goes back in time within the window, the same ID makes the same steps, which agents have run.
+    key = f"{KIND.name}-{uuid.uuid5(uuid.NAMESPACE_URL, f'{schedule_id}/{occurrence}')}"
+    if occurrence is not None and order_store.find(tx, key) is None:
+        order = replace(order, id=key)
     run = MaintenanceRun(tx, order, now)
     _check(run)
     lifecycle.create(tx, order)

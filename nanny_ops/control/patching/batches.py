@@ -101,7 +101,8 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
         request={
             **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
             "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets)
-            + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings(),
+            + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings()
+            + [f"{target.name}: {own_machine.GUEST}" for target, item in orders if item.request.get("last")],
         },
         skipped=[asdict(skipped) for skipped in (*chosen.skipped, *refused)],
         placed=len(orders),

@@ -189,4 +189,6 @@ def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> S
         team_id=schedule.team_id,
     )
     person = schedule_terms.operator(schedule)
-    return maintenance_kind.start(tx, person, request, now, schedule_id=schedule.id, not_after=from_micros(run.end_at))
+    return maintenance_kind.start(
+        tx, person, request, now, schedule_id=schedule.id, not_after=from_micros(run.end_at), occurrence=run.occurrence
+    )

@@ -39,6 +39,13 @@ def test_a_batch_patches_the_guest_with_its_mac_address_last(sim: SimulatedFleet
     assert_alone_and_last(sim, "test")
 
 
+def test_the_preview_of_a_batch_names_it(sim: SimulatedFleet) -> None:
+    sim.report("test", tags="nanny-ops")
+    request = BatchRequest(order=PatchTerms(mode="apply"), all=True)
+    shown = batches.preview(sim.database.read_now(lambda tx: batches.plan(tx, PERSON, request, "", sim.now)))
+    assert f"test: {own_machine.GUEST}" in shown.warnings
+
+
 def test_an_agent_that_is_away_does_not_hold_it_back(sim: SimulatedFleet) -> None:
     sim.report("test", tags="nanny-ops")
     sim.silent.add("pve2")

@@ -1,6 +1,7 @@
 """Lost orders are taken back from their agents."""
 
 import copy
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -18,6 +19,8 @@ from nanny_ops.errors import Forbidden, ValidationFailed
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.reboot import RebootResult
 from nanny_ops.protocol.recovery import KnownOrders, RecoveredOrder
+from tests.fakes.simulated_cluster import SimulatedCluster
+from tests.fakes.simulated_fleet import Job
 from tests.unit.control import batch_site
 from tests.unit.control.schedules.site import ScheduledFleet, night
 
@@ -105,19 +108,29 @@ def test_what_retention_has_deleted_is_not_lost(site: Database, now: datetime) -
     assert site.read_now(lambda tx: recovery.find_lost(tx, AGENT, known, 0, now)) == ["new", "old"]
 
 
-def test_a_window_that_is_played_again_sends_the_same_orders(night: ScheduledFleet, now: datetime) -> None:
-    night.add(reboot="always")
+@pytest.mark.parametrize("terms", [{}, {"select": {"clusters": ["lab"], "kinds": ["host"]}, "maintenance": {}}])
+def test_a_window_that_is_played_again_sends_the_same_orders(
+    night: ScheduledFleet, now: datetime, terms: dict[str, Any]
+) -> None:
+    night.add(reboot="always", **terms)
+    finish, cluster = type(night).finish, SimulatedCluster(["pve1", "pve2", "pve3"], {})
     played = []
 
     class Restored(Exception):
         """Ends the transaction without a commit."""
 
+    def drain(tx: Tx, job: Job, at: datetime) -> None:
+        node = job.machine.name
+        result = replace(cluster.answer(node, job.order.request), claim="c")
+        order_service.end(tx, HostAgent(job.order.agent_id, batch_site.TEAM, node), job.order.id, result, at)
+
     def play(tx: Tx) -> None:
         fleet = copy.copy(night)
         fleet.jobs, fleet._timers, fleet._ask_at, fleet.now = [], [], {}, now + timedelta(hours=1)
+        fleet.finish = lambda tx, job: drain(tx, job, fleet.now) if job.kind == "drain" else finish(fleet, tx, job)
         while (following := fleet._moment(tx)) <= now + timedelta(hours=2):
             fleet.now = max(fleet.now, following)
-        played.append({job.order.id: job.kind for job in fleet.jobs})
+        played.append({job.order.id: job.kind for job in fleet.jobs if job.kind in ("apply", "reboot")})
         raise Restored
 
     for _ in range(2):
