@@ -1,4 +1,4 @@
-"""Accounts: creation, passwords, signing in and out; :mod:`nanny_ops.control.accounts.account` changes them."""
+"""Accounts: creation, passwords, signing in and out; :mod:`nanny_ops.control.admin.account` changes them."""
 
 import asyncio
 import secrets

@@ -1,17 +1,13 @@
 """Fleet events for users."""
 
-from typing import Any, get_args
+from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import KINDS, subject
+from nanny_ops.control.events.fleet_events import ENDS, KINDS, subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.replay import REPLAY, MissedEvent, Replay
-from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.realtime import Gap
-
-#: The end of an order of each kind.
-ENDS = tuple(f"{kind}.ended" for kind in get_args(Kind))
 
 
 def page(

@@ -11,11 +11,11 @@ from dataclasses import replace
 from datetime import datetime
 from typing import cast
 
-from nanny_ops.control.accounts import account, audit
+from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.accounts.store.team_store import Team
-from nanny_ops.control.admin import left_behind
+from nanny_ops.control.admin import account, left_behind
 from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.agents.agent_service import seen_by
 from nanny_ops.control.agents.store import agent_store

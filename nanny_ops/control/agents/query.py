@@ -15,11 +15,8 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import fact_store
-from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.store import availability_store
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.feature import QUESTIONS
-from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.realtime import About
 
 TOPIC = "questions"
@@ -71,18 +68,6 @@ def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None
 def request_rights_check(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:
     """Ask agents that reported a missing privilege to read Proxmox VE again."""
     ask(tx, fact_store.agents_missing_rights(tx, agent_ids), "proxmox", now)
-
-
-def request_inventory(tx: Tx, ended: StoredOrder, now: datetime) -> None:
-    """Ask for an inventory after an order that has moved, started or stopped guests; else it would lag for minutes."""
-    rolled_back = ended.outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
-    power_cycled = ended.kind == "reboot" or rolled_back or ended.request.get("start_stopped")
-    if ended.vmid and ended.started_at and power_cycled:
-        ask(tx, [ended.agent_id], "proxmox", now)
-    elif ended.kind == "drain" and ended.started_at and ended.request.get("action") != "check":
-        agent = agent_store.find(tx, ended.agent_id)
-        members = availability_store.hosts(tx, ended.team_id, agent.cluster_pk or agent.id) if agent else []
-        ask(tx, [member.id for member, _, _ in members], "proxmox", now)
 
 
 def unanswered(tx: Tx, reported_at: Mapping[str, datetime]) -> set[str]:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from sqlalchemy import Connection, inspect, text
 
-from nanny_ops.control.assistant.store.supply_store import supply_options
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.account import identities
 from nanny_ops.control.db.tables.corpus import SEARCH_INDEX
@@ -21,6 +20,7 @@ from nanny_ops.control.db.tables.play_report import play_reports
 from nanny_ops.control.db.tables.proxmox import clusters
 from nanny_ops.control.db.tables.rollout import rollouts
 from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.db.tables.supply import supply_options
 from nanny_ops.control.db.tables.thread import threads
 
 if TYPE_CHECKING:

@@ -7,13 +7,16 @@ planes, causes no second event. Objects that are seen for the first time cause n
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, get_args
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.clock import stamp_micros
+from nanny_ops.protocol.operation import Kind
 
 TOPIC = "fleet"
+#: The end of an order of each kind.
+ENDS = tuple(f"{kind}.ended" for kind in get_args(Kind))
 #: Every kind of event with its description.
 KINDS: dict[str, str] = {
     "guest.created": "a guest was created",

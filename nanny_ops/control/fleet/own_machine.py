@@ -12,7 +12,6 @@ from nanny_ops.control.fleet import interface
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import own_machine_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
-from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.support import validators
 
 TAG = "nanny-ops"
@@ -28,13 +27,13 @@ def guests(tx: Tx, team_id: str, scopes: Collection[str]) -> list[Guest]:
     return [guest for guest in named if _is_own(guest, macs)]
 
 
-def places(tx: Tx, team_id: str, targets: Collection[Candidate]) -> set[Place]:
+def places(tx: Tx, team_id: str, targets: Collection[Candidate]) -> set[tuple[str, str]]:
     """Return the control plane's guests in the clusters of some targets."""
     own = guests(tx, team_id, {target.place[0] for target in targets})
     return {(guest.scope, f"{guest.kind}:{guest.vmid}") for guest in own}
 
 
-def warnings(tx: Tx, team_id: str, targets: Collection[Candidate]) -> dict[Place, str]:
+def warnings(tx: Tx, team_id: str, targets: Collection[Candidate]) -> dict[tuple[str, str], str]:
     """Return what a plan says about those targets that the control plane runs in or on."""
     own = guests(tx, team_id, {target.place[0] for target in targets})
     nodes = {(guest.scope, guest.node) for guest in own}

@@ -1,14 +1,13 @@
 """The interface of model providers, and the HTTP request that they share."""
 
-import ssl
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import cache
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Annotated, Any, Protocol, TypeVar
 
 import msgspec
 
+from nanny_ops.control.support.system_trust import system_trust
 from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited
 from nanny_ops.protocol.investigation import ChatMessage
 
@@ -104,9 +103,3 @@ def _check_status(model: str, response: "httpx.Response") -> None:
         raise ModelFailed(f"The provider of the model {model} answered with status {status}.")
     setting = SETTING_BY_STATUS.get(status, "the base URL, the model's name and the size of its context")
     raise ModelMisconfigured(f"The provider of the model {model} answered with status {status}; check {setting}.")
-
-
-@cache
-def system_trust() -> ssl.SSLContext:
-    """Return a TLS context that trusts the CAs of the system."""
-    return ssl.create_default_context()

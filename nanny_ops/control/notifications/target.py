@@ -11,9 +11,8 @@ from typing import Any
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.activity.event import ENDS
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import KINDS
+from nanny_ops.control.events.fleet_events import ENDS, KINDS
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.notifications import rule, sender
 from nanny_ops.control.notifications import store as notification_store

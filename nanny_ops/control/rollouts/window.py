@@ -7,7 +7,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.schedules import span as schedule_span
-from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.clock import from_micros
@@ -25,8 +24,7 @@ def current_and_next(tx: Tx, progress: Progress, now: datetime) -> tuple[Span | 
 
 def is_paused(tx: Tx, progress: Progress, now: datetime) -> bool:
     """Return whether a rollout belongs to a schedule that is paused."""
-    schedule = schedule_store.get(tx, progress.schedule_id) if progress.schedule_id else None
-    return schedule is not None and schedule_span.is_paused(schedule, now)
+    return bool(progress.schedule_id) and schedule_span.is_paused_by_id(tx, progress.schedule_id, now)
 
 
 def upcoming(tx: Tx, progress: Progress, now: datetime, limit: int) -> Iterator[Span]:

@@ -59,6 +59,11 @@ def is_paused(schedule: Schedule, instant: datetime) -> bool:
     return micros(instant) < (schedule.paused_until or 0)
 
 
+def is_paused_by_id(tx: Tx, schedule_id: str, now: datetime) -> bool:
+    """Return whether a schedule is paused now; a deleted one is not."""
+    return (schedule := schedule_store.get(tx, schedule_id)) is not None and is_paused(schedule, now)
+
+
 def skip_reason(schedule: Schedule, start: datetime) -> str:
     """Return why a schedule skips the occurrence with this start, else an empty text."""
     if is_paused(schedule, start):

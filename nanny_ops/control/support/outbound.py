@@ -15,7 +15,7 @@ from dataclasses import dataclass
 import httpx
 
 from nanny_ops import __version__
-from nanny_ops.control.llm.provider import system_trust
+from nanny_ops.control.support.system_trust import system_trust
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
 from nanny_ops.protocol.example_address import WHY, is_example
 

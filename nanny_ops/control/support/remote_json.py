@@ -3,12 +3,12 @@
 import asyncio
 import re
 import ssl
-from functools import cache
 from typing import Any
 
 import httpx
 import msgspec
 
+from nanny_ops.control.support.system_trust import system_trust
 from nanny_ops.errors import ServiceFailed, ServiceTimeout
 
 #: Maximum size of a response in bytes, and default time limit in seconds.
@@ -34,7 +34,7 @@ async def request(
     content = bytearray()
     try:
         async with (
-            httpx.AsyncClient(timeout=httpx.Timeout(None), verify=trust or _system_trust()) as client,
+            httpx.AsyncClient(timeout=httpx.Timeout(None), verify=trust or system_trust()) as client,
             asyncio.timeout(seconds),
             client.stream("GET" if form is None else "POST", url, headers=headers, data=form) as response,
         ):
@@ -65,8 +65,3 @@ def _decode(content: bytearray) -> dict[str, Any] | None:
         return msgspec.json.decode(content, type=dict[str, Any])
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return None
-
-
-@cache
-def _system_trust() -> ssl.SSLContext:
-    return ssl.create_default_context()

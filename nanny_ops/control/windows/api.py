@@ -9,6 +9,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.schedules import conflict
 from nanny_ops.control.support.computation import compute
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import occurrence, window_service
@@ -99,7 +100,9 @@ async def replace_window(window_id: Key, body: Definition, person: AsPerson, con
     """Replace the whole definition of a window, with effect on an open occurrence; needs the role operator."""
     new = await _read(control, person, body, window_id)
     changed = await control.database.write(
-        lambda tx: window_service.change(tx, person, window_id, new.window, control.clock(), new.calendars)
+        lambda tx: window_service.change(
+            tx, person, window_id, new.window, control.clock(), new.calendars, check=conflict.check_window
+        )
     )
     return await get_window(changed.id, person, control)
 

@@ -5,19 +5,34 @@ import secrets
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import TEAM_HEADER, Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.orders import parent
-from nanny_ops.control.schedules.store.schedule_store import Schedule
-from nanny_ops.control.windows.store import Window
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import micros
 
-T = TypeVar("T", bound=Window | Schedule)
+
+class Named(Protocol):
+    """A window or a schedule."""
+
+    @property
+    def id(self) -> str:
+        """Return its ID."""
+
+    @property
+    def team_id(self) -> str:
+        """Return its team."""
+
+    @property
+    def name(self) -> str:
+        """Return its name."""
+
+
+T = TypeVar("T", bound=Named)
 
 
 @dataclass(frozen=True)

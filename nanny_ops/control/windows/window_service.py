@@ -1,14 +1,13 @@
 """Windows: create, change, delete and preview them."""
 
 import uuid
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from datetime import datetime
 from itertools import islice
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.schedules import conflict
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import calendar_url, definition, occurrence, warning
 from nanny_ops.control.windows import store as window_store
@@ -42,13 +41,6 @@ def upcoming(tx: Tx, window_id: str, now: datetime, count: int) -> list[Span]:
         return []
 
 
-def check(tx: Tx, team_id: str, old: Window | None, new: Occurrences, now: datetime) -> None:
-    """Raise Conflict if the name is taken, or if schedules of the window would collide with others."""
-    WINDOWS.check_name(tx, team_id, new.window.name, new.window.description, old)
-    if old is not None:
-        conflict.check_window(tx, old, new, now)
-
-
 def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calendars: Sequence[Calendar] = ()) -> Window:
     """Store a window that :func:`occurrence.check` has accepted. Raises Forbidden, NotFound, Conflict."""
     team_id = person.team_for("operator", "patch", request.team_id)
@@ -63,11 +55,23 @@ def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calend
 
 
 def change(
-    tx: Tx, person: Person, key: str, request: WindowRequest, now: datetime, calendars: Sequence[Calendar] = ()
+    tx: Tx,
+    person: Person,
+    key: str,
+    request: WindowRequest,
+    now: datetime,
+    calendars: Sequence[Calendar] = (),
+    *,
+    check: Callable[[Tx, Window, Occurrences, datetime], None],
 ) -> Window:
-    """Replace the definition of a window; its schedules follow. Raises Forbidden, NotFound, Conflict."""
+    """Replace the definition of a window; its schedules follow. Raises Forbidden, NotFound, Conflict.
+
+    ``check`` raises Conflict if they would then collide with others.
+    """
     old = WINDOWS.get_to_change(tx, person, key, request.team_id)
-    check(tx, old.team_id, old, Occurrences(request, calendars), now)
+    occurrences = Occurrences(request, calendars)
+    WINDOWS.check_name(tx, old.team_id, request.name, request.description, old)
+    check(tx, old, occurrences, now)
     window_store.put_calendars(tx, old.id, [calendar_url.seal(tx, old.id, item) for item in calendars])
     schedule_store.make_due(tx, old.id, micros(now))
     body = asdict(replace(request, team_id=old.team_id))

@@ -1,7 +1,8 @@
 """Manage teams directly in the local database, also before the first ``serve``; needs access to its directory."""
 
 from nanny_ops.cli.operator.accounts.local_user import LocalUsers
-from nanny_ops.control.accounts import account, team_key
+from nanny_ops.control.accounts import team_key
+from nanny_ops.control.admin import account
 from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.output_store import Outputs

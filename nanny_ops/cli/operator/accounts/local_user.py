@@ -6,9 +6,10 @@ from dataclasses import asdict, replace
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
-from nanny_ops.control.accounts import account, sessions, tokens, users
+from nanny_ops.control.accounts import sessions, tokens, users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.admin import account
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db.audit_actor import CALLER, Caller
 from nanny_ops.control.db.database import Tx

@@ -7,10 +7,11 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Query, Request, Response
 
-from nanny_ops.control.accounts import account, users
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.accounts.store.user_store import User as Row
+from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.page import Listed, Paging

@@ -4,23 +4,11 @@ from collections.abc import Collection
 from itertools import starmap
 from typing import Any, NamedTuple
 
-from sqlalchemy import JSON, Column, Integer, String, Table, UniqueConstraint, delete, insert, select, update
+from sqlalchemy import delete, insert, select, update
 
-from nanny_ops.control.db.columns import metadata, team
+from nanny_ops.control.db.tables.supply import supply_options
 from nanny_ops.control.db.transaction import Tx
 
-supply_options = Table(
-    "supply_options",
-    metadata,
-    Column("id", Integer, primary_key=True, autoincrement=True),
-    team(),
-    Column("name", String(255), nullable=False),
-    Column("type", String(64), nullable=False),
-    Column("specifications", JSON, nullable=False),
-    Column("pricing", JSON, nullable=False),
-    UniqueConstraint("team_id", "name"),
-    sqlite_autoincrement=True,
-)
 #: The largest value of the id's column.
 MAX_ID = 2**31 - 1
 

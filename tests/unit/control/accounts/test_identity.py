@@ -3,10 +3,11 @@
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.accounts import account, users
 from nanny_ops.control.accounts import identity as account_identity
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.identity import Identity
 from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.settings import Settings
 

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.control.accounts import account, team_key
+from nanny_ops.control.accounts import team_key
 from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NotConfigured

@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import account
-from nanny_ops.control.admin import runtime_setting
+from nanny_ops.control.admin import account, runtime_setting
 from nanny_ops.control.admin.store import runtime_setting_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.settings import Settings

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import account
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin import account
 from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent

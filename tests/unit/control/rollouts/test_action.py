@@ -6,9 +6,10 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import account, users
+from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.admin import account
 from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import approval

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -11,8 +12,8 @@ from sqlalchemy import func, select
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.schedules import conflict, schedule_service
 from nanny_ops.control.schedules import run as schedule_run
-from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.occurrence import Occurrences
@@ -65,7 +66,7 @@ class ScheduledFleet(SimulatedFleet):
         return self.call(schedule_service.create, schedule_request(**fields)).id
 
     def change_window(self, **fields: Any) -> None:
-        self.call(window_service.change, "night", window_request(**fields))
+        self.call(partial(window_service.change, check=conflict.check_window), "night", window_request(**fields))
 
     def show(self, name: str = "web") -> Schedule:
         return self.database.read_now(lambda tx: schedule_view.page(tx, PERSON, 1, 0, name, self.now))[0][0]

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.schedules import conflict
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import window_service
@@ -42,7 +43,11 @@ async def test_a_url_is_followed_and_a_stale_copy_closes_the_window(
     file.write_bytes(calendar().encode())
     request = window_request(blackouts={"calendars": [{"url": url}]})
     request, calendars = await window_calendar.read_all(request, [], night.now)
-    night.database.write_now(lambda tx: window_service.change(tx, PERSON, "night", request, night.now, calendars))
+    night.database.write_now(
+        lambda tx: window_service.change(
+            tx, PERSON, "night", request, night.now, calendars, check=conflict.check_window
+        )
+    )
     file.write_bytes(calendar("DTSTART;VALUE=DATE:20260201").encode("utf-16"))
     assert (await after(hours=4)).next.start[:10] == "2026-02-02"
     file.unlink()

@@ -13,6 +13,7 @@ import pytest
 from sqlalchemy import select, update
 
 from nanny_ops.control.db.tables.schedule import window_calendars, windows
+from nanny_ops.control.schedules import conflict
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import calendar_url, window_service
@@ -44,7 +45,9 @@ def url() -> Iterator[str]:
 
 async def save(night: ScheduledFleet, source: dict[str, str]) -> None:
     request, found = await window_calendar.read_all(window_request(blackouts={"calendars": [source]}), [], night.now)
-    night.database.write_now(lambda tx: window_service.change(tx, PERSON, "night", request, night.now, found))
+    night.database.write_now(
+        lambda tx: window_service.change(tx, PERSON, "night", request, night.now, found, check=conflict.check_window)
+    )
 
 
 async def refreshed(night: ScheduledFleet, **columns: Any) -> Any:

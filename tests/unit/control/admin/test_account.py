@@ -5,11 +5,12 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import account, tokens, users
+from nanny_ops.control.accounts import tokens, users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
 from nanny_ops.control.accounts.store import audit_store, team_store, token_store, user_store
 from nanny_ops.control.accounts.store.user_store import User
+from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
