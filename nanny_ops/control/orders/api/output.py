@@ -103,7 +103,7 @@ async def _show(operation_id: str, person: AsPerson, control: Control, stream: S
     order = await control.database.read(
         lambda tx: output.readable(tx, person, operation_id, "patch", stream, control.clock())
     )
-    receipt = (order.result or {}).get("receipt")
+    receipt = order.receipt
     file = await asyncio.to_thread(outputs_of(control).find, order.id, receipt, stream)
     headers = {**HEADERS, "X-Operation-Status": order.status}
     if file is None:
