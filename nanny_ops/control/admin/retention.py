@@ -38,7 +38,7 @@ ABANDONED_DAYS = 30
 
 
 def delete_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
-    """Delete the output of a bounded number of old operations; return their number."""
+    """Delete the output of a bounded number of old orders; return their number."""
     if not settings.output_retention_days:
         return 0
     found = retention_store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), BATCH_SIZE)
@@ -50,7 +50,7 @@ def delete_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) 
 
 
 def delete_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
-    """Delete a bounded number of old operations with their outputs; return their number.
+    """Delete a bounded number of old orders with their outputs; return their number.
 
     The audit log keeps who ordered what, and the outcome.
     """

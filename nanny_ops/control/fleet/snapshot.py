@@ -1,7 +1,7 @@
 """Snapshots and backups that orders made: recorded from their reports, and compared with the lists of Proxmox VE.
 
 A report may come late, twice or never. The inventory replaces missing reports: the description of a snapshot names the
-operation that made it. A snapshot with our prefix but without a known order is ``foreign``.
+order that made it. A snapshot with our prefix but without a known order is ``foreign``.
 """
 
 import uuid
@@ -50,7 +50,7 @@ class Reading:
 
 
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
-    """Record the snapshots and backups that an operation created and removed; idempotent."""
+    """Record the snapshots and backups that an order created and removed; idempotent."""
     if report is None or order.vmid is None:
         return
     scope, target = patch_status.place(tx, order)

@@ -36,7 +36,7 @@ RETRY_AFTER, QUEUE_HOLD = 15, 150
 CLAIM_RETRY = 60
 #: The default limits.
 DEFAULT_BOUNDS = Bounds()
-#: How long after its longest run an operation's end may still be reported before it counts as expired.
+#: How long after its longest run an order's end may still be reported before it counts as expired.
 REPORT_GRACE = timedelta(hours=1)
 #: Maximum expired leases per sweep; bounds the writer's time.
 SWEEP = 200
@@ -50,7 +50,7 @@ OUTCOME_UNKNOWN = (
 
 @dataclass(frozen=True, kw_only=True)
 class Reply:
-    """An answer, or why the agent must wait. ``ended`` is the operation if this has ended it.
+    """An answer, or why the agent must wait. ``ended`` is the order if this has ended it.
 
     ``bound`` is target, node, storage, cluster, rest, parent, duplicate or lease.
     """
@@ -62,10 +62,10 @@ class Reply:
 
 
 def acknowledge(
-    tx: Tx, agent: HostAgent, operation_id: str, ack: Ack, now: datetime, bounds: Bounds = DEFAULT_BOUNDS
+    tx: Tx, agent: HostAgent, order_id: str, ack: Ack, now: datetime, bounds: Bounds = DEFAULT_BOUNDS
 ) -> Reply:
     """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too."""
-    order = lifecycle.owned(tx, agent, operation_id)
+    order = lifecycle.owned(tx, agent, order_id)
     status = Status(order.status)
     if status in lease_store.NOT_STARTED and order.expires_at <= micros(now):
         expired = lifecycle.expire(tx, order, now)
@@ -103,9 +103,9 @@ def adopt(tx: Tx, order: StoredOrder, claim: str, started_at: int, now: datetime
     return answer
 
 
-def renew(tx: Tx, agent: HostAgent, operation_id: str, renewal: Renew, now: datetime) -> AckAnswer:
-    """Extend the lease of a running operation and store its remarks; return whether to continue. Raises Fenced."""
-    order = lifecycle.owned(tx, agent, operation_id)
+def renew(tx: Tx, agent: HostAgent, order_id: str, renewal: Renew, now: datetime) -> AckAnswer:
+    """Extend the lease of a running order and store its remarks; return whether to continue. Raises Fenced."""
+    order = lifecycle.owned(tx, agent, order_id)
     if order.status != Status.RUNNING or order.claim is None:
         return _answer(order)
     if renewal.lease != order.lease_token:
@@ -117,13 +117,13 @@ def renew(tx: Tx, agent: HostAgent, operation_id: str, renewal: Renew, now: date
 
 
 def check(order: StoredOrder, lease: int, claim: str) -> None:
-    """Raise Fenced if the operation has a lease and the result is not from its holder."""
+    """Raise Fenced if the order has a lease and the result is not from its holder."""
     if order.claim is not None and order.claim != claim and order.lease_token != lease:
         raise Fenced
 
 
 def release(tx: Tx, order: StoredOrder, now: datetime) -> None:
-    """Release an operation's target and notify the agents whose orders wait for it."""
+    """Release an order's target and notify the agents whose orders wait for it."""
     if order.held_until is None:
         return
     order_store.change(tx, order.id, held_until=None)
@@ -144,7 +144,7 @@ def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 
 def mark_expired(tx: Tx, now: datetime) -> list[StoredOrder]:
-    """Mark a bounded number of expired leases, each once, so that users see them; return their operations."""
+    """Mark a bounded number of expired leases, each once, so that users see them; return their orders."""
     found = lease_store.list_expired(tx, micros(now), SWEEP)
     for order in found:
         lifecycle.change(tx, order, silent_at=order.lease_until)

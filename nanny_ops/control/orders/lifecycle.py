@@ -25,14 +25,14 @@ from nanny_ops.protocol.operation import ENDED, MOVES, OpenOperation, Outcome, S
 from nanny_ops.protocol.realtime import Action
 
 log = structlog.get_logger()
-#: Maximum operations expired per sweep; bounds the writer's time.
+#: Maximum orders expired per sweep; bounds the writer's time.
 SWEEP = 200
 #: Owner of scheduled checks: a thousand a day, shown as pending updates and not as events.
 QUIET = frozenset({"survey"})
 
 
 def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> StoredOrder:
-    """Store a new operation and send it to its agent; ``record`` is its ``record_of``, if precomputed."""
+    """Store a new order and send it to its agent; ``record`` is its ``record_of``, if precomputed."""
     order_store.add(tx, order)
     emit_status(tx, order)
     query_service.record_order(order.agent_id)
@@ -42,7 +42,7 @@ def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> 
 
 
 def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -> StoredOrder:
-    """Change the state of an operation and send it to its agent. Raises Conflict for an invalid transition."""
+    """Change the state of an order and send it to its agent. Raises Conflict for an invalid transition."""
     if to not in MOVES[Status(order.status)]:
         raise Conflict(f"The operation is {order.status}; it cannot become {to}.", status=order.status)
     changed = {**values, "status": to.value, "updated_at": micros(now)}
@@ -131,7 +131,7 @@ def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
 
 
 def announce(tx: Tx, order: StoredOrder, action: Action, at: int, record: dict[str, Any] | None = None) -> None:
-    """Log an event that carries the operation's current record; an agent is not sent an order that it placed itself."""
+    """Log an event that carries the order's current record; an agent is not sent an order that it placed itself."""
     if not order.agent_id or is_own(order):
         return
     payload = {"action": action, "record": record or record_of(order)}
@@ -149,22 +149,22 @@ def open_for(tx: Tx, agent: HostAgent) -> list[OpenOperation]:
 
 
 def is_own(order: StoredOrder) -> bool:
-    """Return whether the agent created this operation and is already running it; sending it back would run it twice."""
+    """Return whether the agent created this order and is already running it; sending it back would run it twice."""
     return order.created_by == order.agent_id
 
 
-def owned(tx: Tx, agent: HostAgent, operation_id: str) -> StoredOrder:
-    """Return the agent's operation. Raises NotFound, or Forbidden for another agent's."""
-    found = order_store.of_agent(tx, operation_id, agent.id)
+def owned(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
+    """Return the agent's order. Raises NotFound, or Forbidden for another agent's."""
+    found = order_store.of_agent(tx, order_id, agent.id)
     if found is not None:
         return found
-    if order_store.find(tx, operation_id) is None:
-        raise NotFound(f"There is no operation '{operation_id}'.")
+    if order_store.find(tx, order_id) is None:
+        raise NotFound(f"There is no operation '{order_id}'.")
     raise Forbidden("This operation belongs to another agent.")
 
 
 def count_end(counts: ProcessMetrics, order: StoredOrder) -> None:
-    """Write an operation's end to the log and the counters: once, after the commit that ended it."""
+    """Write an order's end to the log and the counters: once, after the commit that ended it."""
     outcome = order.outcome or "none"
     counts.operations.labels(order.kind, outcome).inc()
     began = order.started_at or order.created_at
@@ -181,7 +181,7 @@ def count_end(counts: ProcessMetrics, order: StoredOrder) -> None:
 
 
 def cancel(tx: Tx, order: StoredOrder, reason: str, now: datetime) -> StoredOrder:
-    """Cancel an operation: store the state first, then notify the agent. Raises Conflict if it has ended."""
+    """Cancel an order: store the state first, then notify the agent. Raises Conflict if it has ended."""
     if order.status == Status.CANCELLED:
         return order
     cancelled = move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
@@ -190,7 +190,7 @@ def cancel(tx: Tx, order: StoredOrder, reason: str, now: datetime) -> StoredOrde
 
 
 def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
-    """Expire operations that have not ended in time, a bounded number at once; return them."""
+    """Expire orders that have not ended in time, a bounded number at once; return them."""
     return [expire(tx, order, now) for order in order_store.overdue(tx, micros(now), SWEEP)]
 
 

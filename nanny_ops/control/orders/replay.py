@@ -12,7 +12,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.realtime import Gap
 
-#: Maximum events to replay; a listener that is further behind gets its open operations, which is all it can act on.
+#: Maximum events to replay; a listener that is further behind gets its open orders, which is all it can act on.
 REPLAY = 500
 
 

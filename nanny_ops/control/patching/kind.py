@@ -172,12 +172,12 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 KIND = PatchKind()
 
 
-def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> StoredOrder:
+def release(tx: Tx, person: Person, order_id: str, now: datetime) -> StoredOrder:
     """Release the target of an ended order whose agent has not reported the end of its script. Idempotent.
 
     Raises NotFound, Forbidden, and Conflict while it is open: an open order must be cancelled first.
     """
-    order = order_service.get(tx, person, operation_id, KIND.name)
+    order = order_service.get(tx, person, order_id, KIND.name)
     person.require(order.team_id, "operator", "patch")
     if Status(order.status) not in ENDED:
         raise Conflict(
@@ -192,7 +192,7 @@ def release(tx: Tx, person: Person, operation_id: str, now: datetime) -> StoredO
 
 
 def to_response(order: StoredOrder, packages: list[PackageChange] | None = None) -> PatchOperation:
-    """Return an operation as the API shows it."""
+    """Return an order as the API shows it."""
     spec, result = order.request_as(PatchSpec), order.result_as(PatchSummary)
     return PatchOperation(
         id=order.id,

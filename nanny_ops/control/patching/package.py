@@ -48,7 +48,7 @@ def remember(
     now: datetime,
     report: PatchReport | None = None,
 ) -> None:
-    """Store the packages in the result of an ended patch operation; ``changes`` is None if it has no list. Idempotent.
+    """Store the packages in the result of an ended patch order; ``changes`` is None if it has no list. Idempotent.
 
     A dry run lists all pending updates unless the order restricted it, so packages missing there are up to date. An
     applied change leaves nothing pending for its package, unless it was rolled back. What a run has left uninstalled

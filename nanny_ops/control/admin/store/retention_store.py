@@ -1,4 +1,4 @@
-"""Find and delete old operations, with the rows that belong to them."""
+"""Find and delete old orders, with the rows that belong to them."""
 
 from collections.abc import Collection, Iterator
 from typing import Any
@@ -15,9 +15,9 @@ from nanny_ops.control.db.tables.thread import runs
 from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.operation import ENDED, OPEN
 
-#: Tables whose rows are deleted with their operation; a reference from any other table keeps the operation.
+#: Tables whose rows are deleted with their order; a reference from any other table keeps the order.
 OWNED_TABLES = (corpus_documents, package_changes, patch_reports, rollout_targets, rollouts, runs)
-#: Names of columns that refer to an operation without a foreign key.
+#: Names of columns that refer to an order without a foreign key.
 REFERENCE_COLUMNS = frozenset({"operation_id", "removed_by"})
 
 
@@ -35,12 +35,12 @@ def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
 
 
 def mark_outputs_dropped(tx: Tx, ids: Collection[str], now: int) -> None:
-    """Record that the output of these operations was deleted."""
+    """Record that the output of these orders was deleted."""
     tx.connection.execute(update(operations).where(operations.c.id.in_(ids)).values(outputs_dropped_at=now))
 
 
 def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
-    """Return operations that ended before an instant and to which nothing refers any more, oldest first.
+    """Return orders that ended before an instant and to which nothing refers any more, oldest first.
 
     The orders of a batch or parent are deleted when all of them are old, so that its summary stays correct. Playbook
     runs have retention settings of their own.
@@ -62,7 +62,7 @@ def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
 
 
 def drop(tx: Tx, ids: Collection[str]) -> None:
-    """Delete operations with the rows that belong to them."""
+    """Delete orders with the rows that belong to them."""
     for table in OWNED_TABLES:
         tx.connection.execute(delete(table).where(table.c.operation_id.in_(ids)))
     event_store.delete_for_orders(tx, ids)
@@ -79,7 +79,7 @@ def drop_batches(tx: Tx, before: int, limit: int) -> int:
 
 
 def _references() -> Iterator[Column[Any]]:
-    """Yield the columns of other tables that refer to an operation, with or without a foreign key."""
+    """Yield the columns of other tables that refer to an order, with or without a foreign key."""
     for table in metadata.tables.values():
         if table not in OWNED_TABLES and table is not operations:
             for column in table.columns:

@@ -41,7 +41,7 @@ class Upkeep:
     scope: str
     target: str
     team_id: str
-    #: When all of its packages were last scanned, and by which operation.
+    #: When all of its packages were last scanned, and by which order.
     looked_at: int | None = None
     operation_id: str | None = None
     #: The agent of that scan.
@@ -187,6 +187,6 @@ def _within(column: ColumnElement[str], values: Collection[str] | None) -> Colum
 
 
 def busy(tx: Tx, created_by: str) -> set[str]:
-    """Return the agents that have an open operation which one principal has ordered."""
+    """Return the agents that have an open order which one principal has ordered."""
     chosen = (operations.c.created_by == created_by) & operations.c.status.in_(("pending", "delivered", "running"))
     return set(tx.connection.execute(select(operations.c.agent_id).where(chosen).distinct()).scalars())

@@ -127,7 +127,7 @@ def guests_of(tx: Tx, rows: Collection[Snapshot]) -> dict[tuple[str, int], Row[A
 
 
 def in_use(tx: Tx, rows: Collection[Snapshot], now: int) -> set[str]:
-    """Return the operations of some rows that may still roll back their guest: open ones, or with a held target."""
+    """Return the orders of some rows that may still roll back their guest: open ones, or with a held target."""
     found: set[str] = set()
     for chunk in chunks(sorted({row.operation_id for row in rows if row.operation_id})):
         busy = operations.c.status.in_(OPEN) | (operations.c.held_until > now)
@@ -143,9 +143,9 @@ def section_facts(tx: Tx, scopes: Collection[str], section: str) -> dict[tuple[s
     return {(row.scope, row.agent_id, row.object): row for row in rows}
 
 
-def find_creating_patch(tx: Tx, operation_id: str, team_id: str, vmid: int) -> CreatingPatch | None:
+def find_creating_patch(tx: Tx, order_id: str, team_id: str, vmid: int) -> CreatingPatch | None:
     """Find the patch of this team's guest that a snapshot names as its creator."""
-    chosen = (operations.c.id == operation_id) & (operations.c.team_id == team_id) & (operations.c.vmid == vmid)
+    chosen = (operations.c.id == order_id) & (operations.c.team_id == team_id) & (operations.c.vmid == vmid)
     columns = (operations.c.id, operations.c.agent_id, operations.c.status)
     row = tx.connection.execute(select(*columns).where(chosen & (operations.c.kind == "patch"))).first()
     return None if row is None else CreatingPatch(**row._mapping)

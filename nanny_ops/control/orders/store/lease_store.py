@@ -1,4 +1,4 @@
-"""Which operation holds a target, which ones wait for it, and which leases have expired."""
+"""Which order holds a target, which ones wait for it, and which leases have expired."""
 
 from sqlalchemy import BindParameter, ColumnElement, bindparam, case, func, select, text
 
@@ -52,7 +52,7 @@ def scope_of(tx: Tx, agent_id: str, vmid: int | None) -> str:
 
 
 def on_target(tx: Tx, scope: str, target: str, now: int) -> StoredOrder | None:
-    """Return the operation that a target is held for, if any."""
+    """Return the order that a target is held for, if any."""
     row = tx.connection.execute(_HOLDER, {"scope": scope, "target": target, "now": now}).first()
     return None if row is None else StoredOrder(**row._mapping)
 
@@ -64,6 +64,6 @@ def waiting(tx: Tx, scope: str, target: str, now: int, queued_since: int) -> lis
 
 
 def list_expired(tx: Tx, now: int, limit: int) -> list[StoredOrder]:
-    """Return running operations whose lease has expired and that are not marked yet."""
+    """Return running orders whose lease has expired and that are not marked yet."""
     rows = tx.connection.execute(tx.held(_EXPIRED, pass_over=True), {"now": now, "most": limit})
     return [StoredOrder(**row._mapping) for row in rows]

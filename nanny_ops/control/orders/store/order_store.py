@@ -128,39 +128,39 @@ class StoredOrder:
 
 
 def add(tx: Tx, order: StoredOrder) -> None:
-    """Write a new operation."""
+    """Write a new order."""
     tx.execute(ADD, vars(order))
 
 
-def get(tx: Tx, operation_id: str, kind: str | None, teams: Collection[str]) -> StoredOrder | None:
-    """Find an operation of these teams, of one kind or of any."""
+def get(tx: Tx, order_id: str, kind: str | None, teams: Collection[str]) -> StoredOrder | None:
+    """Find an order of these teams, of one kind or of any."""
     query = tx.held(OF_TEAMS if kind is None else OF_KIND)
-    return _order(tx.connection.execute(query, {"id": operation_id, "teams": list(teams), "kind": kind}).first())
+    return _order(tx.connection.execute(query, {"id": order_id, "teams": list(teams), "kind": kind}).first())
 
 
-def of_agent(tx: Tx, operation_id: str, agent_id: str) -> StoredOrder | None:
-    """Find an operation of an agent."""
-    return _order(tx.connection.execute(tx.held(OF_AGENT), {"id": operation_id, "agent": agent_id}).first())
+def of_agent(tx: Tx, order_id: str, agent_id: str) -> StoredOrder | None:
+    """Find an order of an agent."""
+    return _order(tx.connection.execute(tx.held(OF_AGENT), {"id": order_id, "agent": agent_id}).first())
 
 
-def find(tx: Tx, operation_id: str) -> StoredOrder | None:
-    """Find an operation of anybody: only to distinguish a foreign order from an unknown id."""
-    return _order(tx.connection.execute(BY_ID, {"id": operation_id}).first())
+def find(tx: Tx, order_id: str) -> StoredOrder | None:
+    """Find an order of anybody: only to distinguish a foreign order from an unknown id."""
+    return _order(tx.connection.execute(BY_ID, {"id": order_id}).first())
 
 
 def get_many(tx: Tx, ids: Collection[str]) -> dict[str, StoredOrder]:
-    """Return these operations, of anybody, by id."""
+    """Return these orders, of anybody, by id."""
     rows = tx.connection.execute(select(operations).where(operations.c.id.in_(ids))) if ids else ()
     return {row.id: StoredOrder(**row._mapping) for row in rows}
 
 
 def open_of(tx: Tx, agent_id: str) -> list[StoredOrder]:
-    """Return an agent's open operations, oldest first."""
+    """Return an agent's open orders, oldest first."""
     return open_by_agent(tx, [agent_id])[agent_id]
 
 
 def open_by_agent(tx: Tx, agent_ids: Collection[str]) -> dict[str, list[StoredOrder]]:
-    """Return the open operations of each of these agents, oldest first."""
+    """Return the open orders of each of these agents, oldest first."""
     found: dict[str, list[StoredOrder]] = {agent_id: [] for agent_id in agent_ids}
     for row in tx.connection.execute(OPEN_OF, {"agents": list(found)}) if found else ():
         found[row.agent_id].append(StoredOrder(**row._mapping))
@@ -175,7 +175,7 @@ def open_of_kind(tx: Tx, team_id: str, kind: str) -> list[StoredOrder]:
 
 
 def by_request_key(tx: Tx, key: str, since: int) -> StoredOrder | None:
-    """Find the newest operation with this key since an instant, and lock the key against concurrent requests."""
+    """Find the newest order with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
     return _order(tx.connection.execute(BY_REQUEST_KEY, {"key": key, "since": since}).first())
@@ -212,16 +212,14 @@ def page(
 
 
 def overdue(tx: Tx, now: int, limit: int) -> list[StoredOrder]:
-    """Return open operations whose expiry has passed, oldest first."""
+    """Return open orders whose expiry has passed, oldest first."""
     rows = tx.connection.execute(tx.held(OVERDUE, pass_over=True), {"now": now, "most": limit})
     return [StoredOrder(**row._mapping) for row in rows]
 
 
-def change(tx: Tx, operation_id: str, **values: Any) -> None:
-    """Change fields of an operation."""
-    tx.execute(
-        _update_statement(tuple(values)), {"the_id": operation_id, **{f"new_{key}": values[key] for key in values}}
-    )
+def change(tx: Tx, order_id: str, **values: Any) -> None:
+    """Change fields of an order."""
+    tx.execute(_update_statement(tuple(values)), {"the_id": order_id, **{f"new_{key}": values[key] for key in values}})
 
 
 @cache

@@ -1,7 +1,7 @@
 """Output of scripts: files in the data directory, apart from the database because of their size.
 
-``results/<operation>/<receipt>/{stdout,stderr}`` holds a delivered result, named by its own checksum, so that the same
-result is the same directory. ``results/<operation>/{stdout,stderr}.part`` grow while a script runs. Uploads in progress
+``results/<order>/<receipt>/{stdout,stderr}`` holds a delivered result, named by its own checksum, so that the same
+result is the same directory. ``results/<order>/{stdout,stderr}.part`` grow while a script runs. Uploads in progress
 are in ``incoming``, on the same file system.
 """
 
@@ -93,16 +93,16 @@ class Incoming:
 
 
 class Outputs:
-    """The outputs of all operations."""
+    """The outputs of all orders."""
 
     def __init__(self, data_dir: Path) -> None:
         """Use the data directory; nothing is created yet."""
         self._root = data_dir / "results"
         self._waiting = data_dir / "incoming"
 
-    def receive(self, operation_id: str) -> Incoming:
+    def receive(self, order_id: str) -> Incoming:
         """Begin to receive a result. Raises Unavailable."""
-        return Incoming(self._root / operation_id, self._waiting)
+        return Incoming(self._root / order_id, self._waiting)
 
     def sweep(self, before: float) -> int:
         """Remove uploads of killed processes that are unchanged since ``before`` (seconds since the epoch).
@@ -117,21 +117,21 @@ class Outputs:
             shutil.rmtree(entry, ignore_errors=True)
         return len(old)
 
-    def drop(self, operation_id: str, receipt: str) -> None:
+    def drop(self, order_id: str, receipt: str) -> None:
         """Remove a received result that does not count."""
-        shutil.rmtree(self._root / operation_id / receipt, ignore_errors=True)
+        shutil.rmtree(self._root / order_id / receipt, ignore_errors=True)
 
-    def forget(self, operation_id: str) -> None:
-        """Remove everything that an operation's script printed. Raises Unavailable."""
+    def forget(self, order_id: str) -> None:
+        """Remove everything that an order's script printed. Raises Unavailable."""
         with _storage(), suppress(FileNotFoundError):
-            shutil.rmtree(self._root / operation_id)
+            shutil.rmtree(self._root / order_id)
 
-    def settle(self, operation_id: str) -> None:
+    def settle(self, order_id: str) -> None:
         """Remove the partial output of a run; the result contains all of it."""
         for stream in STREAMS:
-            self._part(operation_id, stream).unlink(missing_ok=True)
+            self._part(order_id, stream).unlink(missing_ok=True)
 
-    def append(self, operation_id: str, stream: Stream, offset: int, data: bytes) -> int:
+    def append(self, order_id: str, stream: Stream, offset: int, data: bytes) -> int:
         """Write a chunk of a running script's output at its offset and return the bytes stored.
 
         A repeated chunk changes nothing; a different one at the same offset replaces everything from there on. Secrets
@@ -139,7 +139,7 @@ class Outputs:
 
         Raises Conflict, with the offset to resume from, for a chunk that leaves a gap, and Unavailable.
         """
-        part = self._part(operation_id, stream)
+        part = self._part(order_id, stream)
         with _storage():
             part.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             with part.open("a+b") as file:
@@ -156,37 +156,37 @@ class Outputs:
                     size = start + len(data)
         return size
 
-    def find(self, operation_id: str, receipt: str | None, stream: Stream) -> Path | None:
+    def find(self, order_id: str, receipt: str | None, stream: Stream) -> Path | None:
         """Return the file of a delivered result, or the one that grows, or None while there is neither."""
-        part = self._part(operation_id, stream)
-        file = part if receipt is None else self._root / operation_id / receipt / stream
+        part = self._part(order_id, stream)
+        file = part if receipt is None else self._root / order_id / receipt / stream
         return file if file.is_file() else None
 
-    def open(self, operation_id: str, receipt: str | None, stream: Stream) -> BinaryIO | None:
+    def open(self, order_id: str, receipt: str | None, stream: Stream) -> BinaryIO | None:
         """Open what :meth:`find` finds."""
         try:
-            file = self.find(operation_id, receipt, stream)
+            file = self.find(order_id, receipt, stream)
             return None if file is None else file.open("rb")
         except FileNotFoundError:  # the result has just replaced it
             return None
 
-    def sizes(self, operation_id: str, receipt: str | None = None) -> dict[Stream, int]:
+    def sizes(self, order_id: str, receipt: str | None = None) -> dict[Stream, int]:
         """Return the bytes of each output; without a ``receipt``, of what grows while the script runs."""
-        files = {stream: self.find(operation_id, receipt, stream) for stream in STREAMS}
+        files = {stream: self.find(order_id, receipt, stream) for stream in STREAMS}
         return {stream: 0 if file is None else file.stat().st_size for stream, file in files.items()}
 
-    def stable_size(self, operation_id: str, stream: Stream) -> int:
+    def stable_size(self, order_id: str, stream: Stream) -> int:
         """Return how many bytes of a growing output are final.
 
         That is up to the end of a line, or as far as no later chunk can turn them into part of a secret.
         """
-        with self._part(operation_id, stream).open("rb") as file:
+        with self._part(order_id, stream).open("rb") as file:
             size = file.seek(0, os.SEEK_END)
             start, begun = _line_before(file, size)
             return start if len(begun) < MAX_LINE else size - MAX_LINE
 
-    def _part(self, operation_id: str, stream: Stream) -> Path:
-        return self._root / operation_id / f"{stream}.part"
+    def _part(self, order_id: str, stream: Stream) -> Path:
+        return self._root / order_id / f"{stream}.part"
 
 
 @contextmanager

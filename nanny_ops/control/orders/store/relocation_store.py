@@ -26,17 +26,17 @@ _ONE_MISPLACED = _MISPLACED.where(operations.c.id == bindparam("id"))
 
 
 def list_misplaced(
-    tx: Tx, kinds: list[str], limit: int, operation_id: str = ""
+    tx: Tx, kinds: list[str], limit: int, order_id: str = ""
 ) -> list[tuple[StoredOrder, str, str | None]]:
     """Return such orders, oldest first, with the guest's node (empty if the guest is gone) and the agent there, if any.
 
-    With ``operation_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
+    With ``order_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
     report their node, and guests whose node is unknown.
     """
-    found = _ONE_MISPLACED if operation_id else _MISPLACED
+    found = _ONE_MISPLACED if order_id else _MISPLACED
     strays = []
     for row in tx.connection.execute(
-        tx.held(found, pass_over=True, of=operations), {"id": operation_id, "kinds": kinds, "most": limit}
+        tx.held(found, pass_over=True, of=operations), {"id": order_id, "kinds": kinds, "most": limit}
     ):
         values = dict(row._mapping)
         node, gone, place = values.pop("guest_node"), values.pop("guest_gone_at"), values.pop("guest_scope")

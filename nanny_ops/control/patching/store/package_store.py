@@ -56,7 +56,7 @@ def remember(tx: Tx, rows: Collection[Package]) -> None:
 
 
 def mark_up_to_date(
-    tx: Tx, agent_id: str, target: str, settled: Collection[Package], operation_id: str, seen_at: int
+    tx: Tx, agent_id: str, target: str, settled: Collection[Package], order_id: str, seen_at: int
 ) -> None:
     """Mark pending packages of a target as up to date; delete those that were only planned."""
     condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
@@ -66,7 +66,7 @@ def mark_up_to_date(
             "candidate": packages.c.installed,
             "security": None,
             "left_because": "",
-            "operation_id": operation_id,
+            "operation_id": order_id,
             "seen_at": seen_at,
         }
         tx.connection.execute(update(packages).where(condition & packages.c.name.in_(chunk)).values(values))

@@ -1,4 +1,4 @@
-"""What patch operations did to packages, and their reports."""
+"""What patch orders did to packages, and their reports."""
 
 from collections.abc import Iterable
 from dataclasses import asdict
@@ -24,10 +24,10 @@ def add_changes(tx: Tx, order: StoredOrder, changes: Iterable[PackageChange]) ->
         tx.connection.execute(insert(package_changes), rows)
 
 
-def changes_of(tx: Tx, operation_id: str) -> list[PackageChange]:
-    """Return the package list of an operation's result, in its order."""
+def changes_of(tx: Tx, order_id: str) -> list[PackageChange]:
+    """Return the package list of an order's result, in its order."""
     columns = [package_changes.c[name] for name in FIELDS]
-    chosen = package_changes.c.operation_id == operation_id
+    chosen = package_changes.c.operation_id == order_id
     rows = tx.connection.execute(select(*columns).where(chosen).order_by(package_changes.c.position))
     return [PackageChange(**row._mapping) for row in rows]
 
@@ -38,8 +38,8 @@ def add_report(tx: Tx, order: StoredOrder, body: dict[str, Any]) -> None:
     tx.connection.execute(insert(patch_reports), row)
 
 
-def report_of(tx: Tx, operation_id: str) -> dict[str, Any] | None:
-    """Return what an operation's result reports beside its packages."""
-    chosen = patch_reports.c.operation_id == operation_id
+def report_of(tx: Tx, order_id: str) -> dict[str, Any] | None:
+    """Return what an order's result reports beside its packages."""
+    chosen = patch_reports.c.operation_id == order_id
     found: dict[str, Any] | None = tx.connection.execute(select(patch_reports.c.body).where(chosen)).scalar()
     return found
