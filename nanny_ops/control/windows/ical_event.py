@@ -24,6 +24,9 @@ _CANCELLED_TITLE = re.compile(
 )
 #: A letter or digit of a script that puts spaces between its words; Thai, Chinese, Japanese and Korean are left out.
 _LETTER = r"[^\W_\u0e00-\u0eff\u2e80-\ud7ff]"
+#: What turns the words of a summary into their opposite, directly before and directly after them.
+_NEGATION = re.compile(r"\b(?:no|not|don['\u2019]?t|never|kein\w*|nicht)[ -]$")
+_FREEZE = re.compile(r"[ -]?(?:freeze|blackout|moratorium|stopp|verbot)\b")
 
 
 def title(event: Any) -> str:
@@ -40,6 +43,16 @@ def words_pattern(summary: str) -> re.Pattern[str]:
     before = f"(?<!{_LETTER})" if re.match(_LETTER, text) else ""
     after = f"(?:e?s|ed|ing)?(?!{_LETTER})" if re.match(_LETTER, text[-1:]) else ""
     return re.compile(before + r"\S*".join(map(re.escape, re.split(r"\*+", text.strip("*")))) + after)
+
+
+def forbids(title: str, pattern: re.Pattern[str]) -> bool:
+    """Return whether a title has the words of a summary only to rule them out, as "No patching" and "Patch freeze"."""
+    text = title.casefold()
+    found = [match for match in pattern.finditer(text) if match[0]]
+    return bool(found) and all(
+        _NEGATION.search(text[max(match.start() - 16, 0) : match.start()]) or _FREEZE.match(text, match.end())
+        for match in found
+    )
 
 
 def is_cancelled(event: Any, *, by_title: bool) -> bool:

@@ -46,7 +46,9 @@ def expand(
     is_cancelled = partial(ical_event.is_cancelled, by_title=not blackout)
 
     def is_wanted(event: Any) -> bool:
-        return not is_cancelled(event) and bool(pattern.search(ical_event.title(event).casefold()))
+        title = ical_event.title(event)
+        matches = pattern.search(title.casefold()) and (blackout or not ical_event.forbids(title, pattern))
+        return bool(matches) and not is_cancelled(event)
 
     calendars, found = _parse(content), set()
     warning = _near_miss(calendars, summary, pattern)
@@ -121,8 +123,13 @@ def _prune_series(series: list[Any], is_wanted: Test, is_cancelled: Test) -> lis
 
 
 def _near_miss(calendars: list[Any], summary: str, pattern: re.Pattern[str]) -> str:
-    """Warn of "Patchday" for the summary "patch"; of "Dispatch" only if no title has the word."""
+    """Warn of "No patching" and "Patchday" for the summary "patch"; of "Dispatch" only if no title has the word."""
     titles = {ical_event.title(event) for calendar in calendars for event in calendar.events}
+    if forbidding := min((title for title in titles if ical_event.forbids(title, pattern)), default=""):
+        return (
+            f"The event '{_shown(forbidding)}' opens nothing, since its title seems to forbid that. "
+            "To close the window during such events, give them as a blackout calendar."
+        )
     missed = sorted(title for title in titles if not pattern.search(title.casefold()))
     for wider in [f"{summary}*", *([f"*{summary}*"] if len(missed) == len(titles) else [])]:
         if near := next((title for title in missed if ical_event.words_pattern(wider).search(title.casefold())), ""):

@@ -115,3 +115,23 @@ def test_a_renamed_occurrence_leaves_its_series_even_if_it_is_broken() -> None:
 def test_endless_rules_are_refused_before_they_are_expanded(rule: str, advice: str) -> None:
     with pytest.raises(ValidationFailed, match=advice):
         times(calendar(f"{AT}|RRULE:{rule}"))
+
+
+@pytest.mark.parametrize(
+    ("title", "opens"),
+    [
+        ("No patching - audit", False),
+        ("DO NOT PATCH", False),
+        ("Patch freeze", False),
+        ("Kein Patching", False),
+        ("Patch night (no reboot)", True),
+        ("Patch after the freeze", True),
+        ("Casino patch", True),
+        ("Patch web but do not patch db", True),
+    ],
+)
+def test_a_title_that_forbids_patching_opens_nothing_and_still_blocks(title: str, opens: bool) -> None:
+    content = calendar(f"{AT}|SUMMARY:{title}")
+    events, warning = read(content, "patch")
+    assert (bool(events), "seems to forbid" in warning) == (opens, not opens)
+    assert len(times(content, "patch", blackout=True)) == len(times(content, "")) == 1
