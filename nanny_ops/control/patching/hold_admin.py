@@ -1,6 +1,5 @@
 """Package exceptions: added by users, merged into the exclusions of each order, and shown with every result."""
 
-import difflib
 import uuid
 from dataclasses import dataclass
 from datetime import datetime
@@ -11,6 +10,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet import selection_warning
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import hold, package_pattern
@@ -21,6 +21,7 @@ from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
+from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
 
 #: The request field that names the object, by scope.
@@ -102,16 +103,20 @@ def reach(tx: Tx, row: HeldPackage, now: datetime) -> Reach:
 
 
 def hint(tx: Tx, row: HeldPackage) -> str:
-    """Return a warning if an exception matches no package that the team's orders have listed, else an empty text."""
+    """Return a warning if an exception matches no known package or no known tag, else an empty text."""
+    tagged = Select(tags=[row.object] if row.scope == "group" else [])
+    return " ".join(filter(None, [*selection_warning.find(tx, row.team_id, tagged, Select()), _package_hint(tx, row)]))
+
+
+def _package_hint(tx: Tx, row: HeldPackage) -> str:
     known = package_store.names(tx, row.team_id)
-    if any(package_pattern.first_match(name, [row.package]) for name in known):
+    if package_pattern.is_known(row.package, known):
         return ""
     warning = f"'{row.package}' matches no package that an order has listed so far; the hold applies once one does."
-    wanted = row.package.lower()
-    if any(name.startswith(wanted) and name != wanted for name in known):
-        return f"{warning} For all packages whose names begin so, hold '{wanted}*'."
-    close = difflib.get_close_matches(wanted, known, n=1, cutoff=0.75)
-    return f"{warning} Did you mean '{close[0]}'?" if close else f"{warning} Check the name."
+    meant = package_pattern.suggest(row.package, known)
+    if meant.endswith("*"):
+        return f"{warning} For all packages whose names begin so, hold '{meant}'."
+    return f"{warning} Did you mean '{meant}'?" if meant else f"{warning} Check the name."
 
 
 def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -> PackageException:

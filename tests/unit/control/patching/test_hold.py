@@ -220,3 +220,9 @@ def test_a_hold_that_matches_no_known_package_gets_a_hint(
     report(site, now, placed(site, now, mode="dry-run"), package_list=[change])
     held = add(site, now, package)
     assert site.read_now(lambda tx: hold_admin.hint(tx, held)).partition("once one does. ")[2] == hint
+
+
+@pytest.mark.parametrize(("tag", "named"), [("prdo", True), ("PROD", False)])
+def test_a_hold_for_a_tag_that_nobody_has_gets_a_hint(site: Database, now: datetime, tag: str, named: bool) -> None:
+    held = add(site, now, "openssl", scope="group", tag=tag)
+    assert ("No host or guest has the tag" in site.read_now(lambda tx: hold_admin.hint(tx, held))) is named
