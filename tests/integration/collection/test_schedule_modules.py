@@ -34,6 +34,7 @@ def test_a_window_and_its_schedule(ansible: Ansible, host: dict[str, Any]) -> No
     run = ansible.play(
         [
             task("six fields", "window", check=True, **{**window, "cron": "0 0 2 * * *"}) | FAILS,
+            task("too short", "window", check=True, **{**window, "duration_seconds": 3}),
             task("window checked", "window", check=True, **window, blackouts=blackouts),
             task("schedule checked", "schedule", check=True, **schedule),
             task("window made", "window", **window, blackouts=blackouts),
@@ -53,6 +54,7 @@ def test_a_window_and_its_schedule(ansible: Ansible, host: dict[str, Any]) -> No
     )
     assert run.code == 0, run.said
     assert "unless it allows reboot" in str(run["schedule checked"].result.get("warnings")) + run.said
+    assert "The window is open for 3s" in str(run["too short"].result.get("warnings")) + run.said
     unchanged = ["six fields", "window kept", "schedule kept", "windows", "schedules", "window gone"]
     assert [told.task for told in run.tasks if not told.changed] == unchanged
     assert run["six fields"].result["status"] == 422
