@@ -1,14 +1,18 @@
 """Keep the guests of a node's plan in step with each reading, and judge the gates about them."""
 
-from nanny_ops.control.fleet import own_machine
+from dataclasses import replace
+
+from nanny_ops.control.fleet import own_machine, selection
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
 from nanny_ops.protocol.maintenance import MaintenanceNode
+from nanny_ops.protocol.patch_batch import Select
 
 
 def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:
@@ -73,7 +77,7 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     ):
         node.notes.append(maintenance_plan.QUORUM_LOSS)
     own_notes, stranded = _control_plane(run, node, reading)
-    node.notes = [*dict.fromkeys([*node.notes, *own_notes])]
+    node.notes = [*dict.fromkeys([*node.notes, *own_notes, *_forecast(run, node)])]
     gates[-1] = maintenance_plan.join(gates[-1], gate("guests", stranded, "failed"))
     node.estimate_seconds = maintenance_order.remaining_seconds(run, node)
     try:
@@ -81,6 +85,17 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     except Conflict as error:
         gates[-1] = gate("guests", [error.message], "failed")
     return gates
+
+
+def _forecast(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
+    """Return what will not work in the patch of a plan; what the policy refuses outright has refused the plan too."""
+    if not run.dry:
+        return []
+    team_id, wanted = run.order.team_id, Select(kinds=["host"], agents=[node.agent_id])
+    hosts = selection.choose(run.tx, team_id, wanted, Select(), start_stopped=False).targets
+    work = Work(replace(run.request.policy, mode="apply"), [run.now])
+    forecast = Forecast(run.tx, team_id, work, hosts, run.now)
+    return [warning for host in hosts for warning in forecast.of(host).warnings]
 
 
 def _control_plane(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> tuple[list[str], list[str]]:

@@ -159,6 +159,9 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
     """List schedules, maintenance windows and the latest rollouts."""
     windows, window_count = window_service.page(view.tx, view.person, args.limit, 0, "", view.now)
     schedules, schedule_count = schedule_view.page(view.tx, view.person, args.limit, 0, "", view.now)
+    schedules = [
+        schedule_view.with_forecast(view.tx, item, view.now) if item.state == "active" else item for item in schedules
+    ]
     rollouts, _ = rollout_view.page(view.tx, view.person, args.limit, 0)
     rows: list[dict[str, Any]] = [
         {
@@ -173,7 +176,13 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
         if position == 0 or item.state not in FINAL_STATES
     ]
     rows += [
-        {"type": "schedule", "name": item.name, "state": item.state, "start": item.next and item.next.start}
+        {
+            "type": "schedule",
+            "name": item.name,
+            "state": item.state,
+            "start": item.next and item.next.start,
+            "reason": " ".join(item.warnings),
+        }
         for item in schedules
     ]
     rows += [
@@ -186,6 +195,8 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
         for item in windows
     ]
     summary = f"{count(schedule_count, 'schedule')} and {count(window_count, 'maintenance window')}."
+    if doubtful := [item.name for item in schedules if item.warnings]:
+        summary += f" {join_first(doubtful)} may not work as ordered."
     if len(windows) == window_count and (starts := [(item.next.start, item.name) for item in windows if item.next]):
         summary += f" The next window to open is {min(starts)[1]}, at {min(starts)[0]}."
     states = [f"{row['name']} ({row['state'].replace('_', ' ')})" for row in rows if row["type"] == "rollout"]

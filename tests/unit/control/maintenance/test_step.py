@@ -5,8 +5,12 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies
 from nanny_ops.control.maintenance import step
 from nanny_ops.protocol.drain import Gate
+from nanny_ops.protocol.policy import PolicyReport
+from tests.unit.control.batch_site import TEAM
 from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes
 
 
@@ -136,3 +140,10 @@ def test_one_of_two_nodes_is_rebooted_on_request_but_not_with_ha(nodes: Nodes, m
         assert (ended.outcome, nodes.changes()) == ("ok", CHANGES)
         assert "none can be started" in " ".join(ended.nodes[0].notes)
         assert [job.order.request["allow_quorum_loss"] for job in nodes.jobs if job.kind == "reboot"] == [True]
+
+
+def test_a_plan_has_the_forecast(nodes: Nodes) -> None:
+    rules = PolicyReport(file="/policy.toml", signatures="offline")
+    nodes.database.write_now(lambda tx: policies.ingest(tx, HostAgent("pve1", TEAM, "pve1"), rules, nodes.now))
+    nodes.patch("pve1", "pve2", policy={"mode": "dry-run"})
+    assert ["requires 1 offline signature" in " ".join(node.notes) for node in nodes.after().nodes] == [True, False]
