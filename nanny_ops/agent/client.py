@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import Any, Protocol, TypeVar
 from urllib.parse import urlsplit
 
+import httpx
 import msgspec
 
 from nanny_ops.agent import backoff
 from nanny_ops.agent.settings import is_loopback
 from nanny_ops.errors import AgentRevoked, ForeignHost, IdentityRefused, RateLimited, Rejected, TooLarge, Unreachable
 from nanny_ops.machine import ca_file as authorities
-from nanny_ops.machine.light_httpx import httpx
 from nanny_ops.protocol import intermediary
 from nanny_ops.protocol.realtime import SILENCE
 

@@ -1,6 +1,5 @@
 """Entry points of the installed programs; if a library is missing, they say what to install."""
 
-import gc
 import importlib
 import sys
 
@@ -9,7 +8,9 @@ from nanny_ops.cli.missing_extra import advice
 
 def operator() -> None:
     """Run ``nanny-ops``."""
-    gc.set_threshold(20_000)  # the default slows down imports, and traverses a long list many times while it is built
+    # Where click is installed, httpx loads it, rich and pygments for a command of its own. That takes 0.15 s, and a
+    # list must come within half a second. It is done here, so that programs that import the client are not affected.
+    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]  # None makes the import fail
     _run("nanny-ops", "nanny_ops.cli.operator.main", "cli")
 
 
@@ -24,15 +25,9 @@ def helper() -> None:
 
 
 def _run(program: str, module: str, extra: str) -> None:
-    gc.disable()  # what is imported stays, and collecting among it would be a quarter of the start
     try:
         main = importlib.import_module(module).main
     except ModuleNotFoundError as error:
         sys.stderr.write(f"{program}: This {advice(error, extra)}\n")
         sys.exit(2)
-    gc.freeze()
-    gc.enable()
-    try:
-        sys.exit(main())
-    finally:
-        gc.freeze()  # otherwise the exit traverses all modules several times
+    sys.exit(main())

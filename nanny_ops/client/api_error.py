@@ -3,6 +3,8 @@
 import math
 from typing import Any
 
+import httpx
+
 from nanny_ops.errors import (
     BadRequest,
     Conflict,
@@ -16,7 +18,6 @@ from nanny_ops.errors import (
     Unavailable,
     ValidationFailed,
 )
-from nanny_ops.machine.light_httpx import httpx
 from nanny_ops.protocol import intermediary
 from nanny_ops.protocol.clock import seconds_to_wait
 

@@ -5,9 +5,10 @@ from collections.abc import Iterator, Mapping
 from typing import IO, Any, TypeVar
 from urllib.parse import quote
 
+import httpx
+
 from nanny_ops.client.response import decode, decode_list, decode_object, record
 from nanny_ops.errors import NotFound
-from nanny_ops.machine.light_httpx import httpx
 
 T = TypeVar("T")
 #: Page size.

@@ -5,8 +5,9 @@ import ssl
 from typing import TypeVar
 from urllib.parse import urlsplit
 
+import httpx
+
 from nanny_ops.errors import NannyError, SettingsError, Unreachable
-from nanny_ops.machine.light_httpx import httpx
 
 Cause = TypeVar("Cause", bound=BaseException)
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Literal
 
+import httpx
+
 from nanny_ops.client.api_error import refusal
 from nanny_ops.client.call import PAGE, Calls, segment
-from nanny_ops.machine.light_httpx import httpx
 
 InventoryNoun = Literal["clusters", "nodes", "guests", "storages", "tasks"]
 

@@ -12,6 +12,8 @@ from types import TracebackType
 from typing import IO, Any
 from urllib.parse import urlsplit
 
+import httpx
+
 from nanny_ops.client.agent import AgentCalls
 from nanny_ops.client.api_error import MAX_WAIT, is_answer, refusal, wait_of
 from nanny_ops.client.authority import context
@@ -50,7 +52,6 @@ from nanny_ops.errors import (
     Unavailable,
     Unreachable,
 )
-from nanny_ops.machine.light_httpx import httpx
 
 #: Connect and read timeouts of one attempt, in seconds.
 CONNECT, CHUNK_SIZE = 10.0, 30.0

@@ -14,7 +14,7 @@ from nanny_ops.errors import Unavailable
 from nanny_ops.protocol import intermediary
 
 if TYPE_CHECKING:
-    from nanny_ops.machine.light_httpx import httpx
+    import httpx
 
 T = TypeVar("T")
 

@@ -5,11 +5,12 @@ import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Literal
 
+import httpx
+
 from nanny_ops.client.api_error import MAX_WAIT, is_answer, refusal, wait_of
 from nanny_ops.client.call import segment
 from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.errors import RateLimited, Unauthorized, Unavailable, Unreachable
-from nanny_ops.machine.light_httpx import httpx
 from nanny_ops.protocol.realtime import HEARTBEAT, SILENCE
 from nanny_ops.protocol.sse import Reader
 

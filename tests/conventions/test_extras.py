@@ -37,7 +37,7 @@ ENOUGH_FOR = {
     "agent": ["agent", "helper", "machine", "protocol", "errors", "cli/node/main.py"],
     "control": ["control", "protocol", "errors"],
     "lab": ["lab"],
-    "client": ["client", "protocol", "errors", "machine/light_import.py", "machine/light_httpx.py"],
+    "client": ["client", "protocol", "errors"],
     "cli": ["client"]
     + [
         f"cli/{name}.py"
@@ -46,8 +46,7 @@ ENOUGH_FOR = {
             *("offline_key", "login", "table", "layout", "watch", "text_input"),
             *("launch", "missing_extra", "fast_types", "completion", "shell"),
         )
-    ]
-    + ["machine/light_import.py", "machine/light_httpx.py"],
+    ],
 }
 
 

@@ -15,7 +15,8 @@ HEAVY = (
     *("fastapi", "starlette", "uvicorn", "sqlalchemy", "pydantic", "pydantic_settings", "structlog", "typer", "rich"),
     "cryptography",
 )
-PROGRAM = "import json, sys, {module}; print(json.dumps(sorted(sys.modules)))"
+#: Where click is installed, httpx loads it and rich for a command of its own. The agent is installed without click.
+PROGRAM = "import json, sys; sys.modules['click'] = None; import {module}; print(json.dumps(sorted(sys.modules)))"
 
 
 def _loaded(module: str) -> set[str]:
@@ -39,3 +40,12 @@ def test_the_helper_loads_nothing_that_talks_to_a_network_or_reads_metrics() -> 
 
 def test_heavy_modules_would_be_seen() -> None:
     assert "pydantic" in _loaded("tools.wire_schema")
+
+
+def test_the_agent_is_installed_without_click() -> None:
+    assert "\nclick==" not in (ROOT / "requirements" / "agent.txt").read_text()
+
+
+def test_the_client_leaves_the_command_of_httpx_alone() -> None:
+    code = "import nanny_ops.client, click, httpx; assert isinstance(httpx.main, click.Command)"
+    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True, timeout=TIME_LIMIT)

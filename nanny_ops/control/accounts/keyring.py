@@ -12,8 +12,10 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Literal
 
-import jwt
 from cryptography.fernet import Fernet, InvalidToken
+from joserfc import jwt
+from joserfc.errors import JoseError
+from joserfc.jwk import OctKey
 
 from nanny_ops.errors import InvalidGrant, SettingsError, TokenExpired, TokenInvalid
 from nanny_ops.protocol.enrollment import ACCESS_TOKEN_LIFETIME
@@ -62,9 +64,9 @@ class Keyring:
 
     def __init__(self, secret: bytes) -> None:
         """Derive one key per purpose from the secret."""
-        self._access = _derive(secret, b"access token")
+        self._access = OctKey.import_key(_derive(secret, b"access token"))
         self._refresh = _derive(secret, b"refresh token")
-        self._session = _derive(secret, b"session token")
+        self._session = OctKey.import_key(_derive(secret, b"session token"))
         self._cipher = _derive(secret, b"encryption")
         #: Signs the head of the audit log.
         self.seal = _derive(secret, b"audit head")
@@ -79,10 +81,10 @@ class Keyring:
             "sub": subject,
             "aud": audience,
             "iat": now.timestamp(),  # finer than a second, as a new password revokes tokens that were issued before it
-            "exp": now + timedelta(seconds=lifetime),
+            "exp": int(now.timestamp()) + lifetime,
             "jti": jti or secrets.token_hex(12),
         }
-        return jwt.encode(claims, self._access, algorithm="HS256", headers={"kid": self.key_id})
+        return jwt.encode({"alg": "HS256", "kid": self.key_id}, claims, self._access)
 
     def read_access(self, token: str, now: datetime) -> Claims:
         """Check signature, issuer, audience and age. Raises TokenInvalid or TokenExpired."""
@@ -100,11 +102,11 @@ class Keyring:
             "sub": user_id,
             "aud": "session",
             "iat": now.timestamp(),
-            "exp": min(now + SESSION_IDLE, last),
+            "exp": int(min(now + SESSION_IDLE, last).timestamp()),
             "jti": session,
             "began": began,
         }
-        return jwt.encode(claims, self._session, algorithm="HS256", headers={"kid": self.key_id})
+        return jwt.encode({"alg": "HS256", "kid": self.key_id}, claims, self._session)
 
     def read_session(self, token: str, now: datetime) -> SessionClaims:
         """Check the refresh token of a person's session. Raises TokenInvalid or TokenExpired."""
@@ -149,20 +151,14 @@ class Keyring:
         return hmac.new(self._refresh, f"{family}|{generation}|{salt}".encode(), hashlib.sha256).hexdigest()
 
 
-def _decoded(token: str, key: bytes, audience: list[str], more: Sequence[str] = ()) -> dict[str, Any]:
+def _decoded(token: str, key: OctKey, audience: list[str], more: Sequence[str] = ()) -> dict[str, Any]:
     """Verify a token's signature and return its claims; the caller checks its age. Raises TokenInvalid."""
     try:
-        claims: dict[str, Any] = jwt.decode(
-            token,
-            key,
-            algorithms=["HS256"],
-            issuer=ISSUER,
-            audience=audience,
-            # The caller checks the age with its own clock.
-            options={"require": ["exp", "sub", "aud", "jti", *more], "verify_exp": False, "verify_iat": False},
-        )
-    except jwt.InvalidTokenError:
+        claims = jwt.decode(token, key, algorithms=["HS256"]).claims
+    except (JoseError, ValueError, TypeError):  # the latter two for a header that is not an object of texts
         raise TokenInvalid from None
+    if claims.get("iss") != ISSUER or claims.get("aud") not in audience or {"exp", "sub", "jti", *more} - claims.keys():
+        raise TokenInvalid
     return claims
 
 

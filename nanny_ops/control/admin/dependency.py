@@ -7,11 +7,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
+from nanny_ops.control.accounts import oidc
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db import storage_fault
 from nanny_ops.control.db.database import Database, Tx, ping
+from nanny_ops.control.fleet import fleet
 from nanny_ops.control.llm import anthropic, openai
 from nanny_ops.control.settings import ModelSettings, Settings
+from nanny_ops.control.support import remote_json
 from nanny_ops.errors import NannyError
 
 Status = Literal["healthy", "degraded", "unhealthy", "not_configured"]
@@ -111,16 +114,12 @@ def _remote_probes(settings: Settings) -> dict[str, Awaitable[object]]:
         if model.provider != "scripted"
     }
     if settings.oidc_client_id:
-        from nanny_ops.control.accounts import oidc  # /health loads this module, and must stay light
-
         probes["oidc"] = oidc.discover(settings, TIMEOUT)
     return probes
 
 
 async def _list_models(model: ModelSettings) -> None:
     """Ask a provider for its models, which checks the key and costs no tokens."""
-    from nanny_ops.control.support import remote_json
-
     key, base = model.read_key(), model.base_url.rstrip("/")
     if model.provider == "anthropic":
         base = f"{(base or anthropic.DEFAULT_URL).removesuffix('/v1')}/v1"
@@ -132,8 +131,6 @@ async def _list_models(model: ModelSettings) -> None:
 
 def _clusters(tx: Tx, person: Person, now: datetime) -> dict[str, Dependency]:
     """Return each cluster's state as last reported: only agents talk to Proxmox VE."""
-    from nanny_ops.control.fleet import fleet
-
     states: dict[str, Status] = {"quorate": "healthy", "no quorum": "degraded"}
     found: dict[str, Dependency] = {}
     for row in fleet.clusters(tx, person, 500, 0, "", now).items:

@@ -1,7 +1,6 @@
 """Column types and helpers for table declarations."""
 
 from datetime import datetime
-from importlib import import_module
 
 from sqlalchemy import (
     BigInteger,
@@ -16,6 +15,7 @@ from sqlalchemy import (
     TypeDecorator,
     text,
 )
+from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.dialects.sqlite import Insert
 
 from nanny_ops.protocol.clock import from_micros, micros
@@ -88,12 +88,11 @@ def micro_columns(*names: str) -> "list[Column[int]]":
 def partial_index(name: str, *columns: str, where: str) -> Index:
     """Return an index of the rows that match a condition; a query must repeat the condition literally.
 
-    Migrations create it on both databases; ``postgresql_where`` here would load that dialect for SQLite too (2 MiB).
+    Migrations create it on both databases.
     """
     return Index(name, *columns, sqlite_where=text(where))
 
 
 def upsert(table: Table, dialect: str) -> Insert:
     """Return an INSERT with the ON CONFLICT clauses of a dialect, which are the same for both."""
-    statement: Insert = import_module(f"sqlalchemy.dialects.{dialect}").insert(table)
-    return statement
+    return sqlite.insert(table) if dialect == "sqlite" else postgresql.insert(table)

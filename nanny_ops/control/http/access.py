@@ -12,7 +12,7 @@ from nanny_ops.control.http.address import VERSION_PREFIX
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.state import peer_of, person, reader, state_of
 from nanny_ops.control.settings import is_loopback
-from nanny_ops.control.support.limit import EXECUTION, per_minute
+from nanny_ops.control.support.limit import EXECUTION
 from nanny_ops.errors import TokenInvalid
 
 STREAM_COOKIE, STREAM_PATH = "nanny_stream", "/api/events"
@@ -21,7 +21,7 @@ STREAM_COOKIE, STREAM_PATH = "nanny_stream", "/api/events"
 def count_request(request: Request, caller: str) -> None:
     """Count a request against the general limit of a user or an address. Raises RateLimited."""
     control = state_of(request)
-    admit(request.scope, control.limits.hit(per_minute(control.settings.rate_limit_requests), "general", caller))
+    admit(request.scope, control.limits.hit(control.settings.rate_limit_requests, "general", caller))
 
 
 async def _limit_by_address(request: Request) -> None:

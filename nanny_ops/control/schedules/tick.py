@@ -1,14 +1,14 @@
-"""The scheduler's ticks. At rest each is one indexed query, and nothing else of schedules is loaded."""
+"""The scheduler's ticks. At rest each is one indexed query."""
 
-import asyncio
-import importlib
 from collections.abc import Callable
 from datetime import datetime
 
 import structlog
 
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.protocol.clock import micros
 
@@ -18,7 +18,6 @@ log = structlog.get_logger()
 async def advance_schedules(database: Database, clock: Callable[[], datetime]) -> None:
     """Advance the schedules that are due, each in a transaction of its own."""
     while keys := await database.read(lambda tx: schedule_store.due(tx, micros(clock()))):
-        await asyncio.to_thread(importlib.import_module, f"{__package__}.run")
         for key in keys:
             await _advance(database, key, clock)
 
@@ -26,14 +25,10 @@ async def advance_schedules(database: Database, clock: Callable[[], datetime]) -
 async def refresh_calendars(database: Database, clock: Callable[[], datetime]) -> None:
     """Read the calendars again that are due."""
     if await database.read(lambda tx: window_store.stale_calendar(tx, clock())):
-        from nanny_ops.control.windows import calendar as window_calendar
-
         await window_calendar.refresh_stale(database, clock)
 
 
 async def _advance(database: Database, key: str, clock: Callable[[], datetime]) -> None:
-    from nanny_ops.control.schedules import run as schedule_run
-
     try:
         await database.write(lambda tx: schedule_run.advance_by_id(tx, key, clock()))
     except Exception as error:

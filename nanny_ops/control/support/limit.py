@@ -6,22 +6,20 @@ memory of this process; each further process of a control plane counts separatel
 
 import math
 import time
+from collections import defaultdict
+from collections.abc import Hashable
 from typing import NamedTuple
-
-from limits import RateLimitItem, RateLimitItemPerMinute
-from limits.storage import MemoryStorage
-from limits.strategies import MovingWindowRateLimiter
 
 from nanny_ops.control.support.rate_counter import RateCounter
 
-#: Attempts to sign in, per address and per account.
-LOGIN = RateLimitItemPerMinute(5)
+#: Attempts to sign in per minute (as are the following limits), per address and per account.
+LOGIN = 5
 #: Runs that a person starts over HTTP; WebSocket messages of a person, and refused ones before a socket is closed.
-EXECUTION = RateLimitItemPerMinute(10)
-SOCKET_MESSAGES, SOCKET_EXCESS = RateLimitItemPerMinute(30), RateLimitItemPerMinute(10)
+EXECUTION = 10
+SOCKET_MESSAGES, SOCKET_EXCESS = 30, 10
 #: New device codes per address, so that an attacker cannot fill the table or guess user codes.
-DEVICE_START = RateLimitItemPerMinute(30)
-DEVICE_DECIDE = RateLimitItemPerMinute(20)
+DEVICE_START = 30
+DEVICE_DECIDE = 20
 #: New readings, and old ones sent after an outage, per agent and minute; a reading is old from BACKFILL_AGE on.
 FRESH, BACKFILL = 2, 60
 BACKFILL_AGE = 60.0
@@ -37,8 +35,8 @@ STEP = MINUTE / FRESH
 SPAN = BURST * STEP
 #: Rounding error in seconds when times since the epoch are added.
 ROUNDING = 0.001
-#: Maximum number of agents, and of their objects, that are counted; the least recently used ones are dropped.
-AGENTS, OBJECTS = 20_000, 100_000
+#: Maximum number of agents, of their objects and of callers that are counted; the least recently used are dropped.
+AGENTS, OBJECTS, CALLERS = 20_000, 100_000, 100_000
 
 
 class Quota(NamedTuple):
@@ -73,27 +71,19 @@ class Limits:
     def __init__(self, *, enabled: bool) -> None:
         """Create counters, or none if limits are disabled."""
         self._enabled = enabled
-        self._limiter = MovingWindowRateLimiter(MemoryStorage())
+        self._requests: defaultdict[str, RateCounter] = defaultdict(lambda: RateCounter(60, CALLERS))
         self._fresh = RateCounter(SPAN, AGENTS)
         self._backfill = RateCounter(MINUTE, AGENTS)
         self._reports = RateCounter(FIVE_MINUTES, OBJECTS)
         self._inventories = RateCounter(MINUTE, AGENTS)
 
-    def hit(self, limit: RateLimitItem, *key: str) -> Quota | None:
-        """Count a request by a person or an unauthenticated client."""
-        if not self._enabled:
-            return None
-        passes = self._limiter.hit(limit, *key)
-        stats = self._limiter.get_window_stats(limit, *key)
-        wait = 0.0 if passes else max(1.0, stats.reset_time - time.time())
-        return Quota(limit.amount, stats.remaining, stats.reset_time, wait)
+    def hit(self, limit: int, name: str, caller: str) -> Quota | None:
+        """Count a request by a person or an unauthenticated client against a named limit per minute."""
+        return _count_request(self._requests[name], limit, (caller, limit), time.time()) if self._enabled else None
 
-    def peek(self, limit: RateLimitItem, *key: str) -> Quota | None:
+    def peek(self, limit: int, name: str, caller: str) -> Quota | None:
         """Return the state of such a limit without counting a request."""
-        if not self._enabled:
-            return None
-        stats = self._limiter.get_window_stats(limit, *key)
-        return Quota(limit.amount, stats.remaining, stats.reset_time)
+        return _quota(self._requests[name], limit, (caller, limit), time.time()) if self._enabled else None
 
     def reading(self, agent_id: str, at: float, now: float) -> Quota | None:
         """Count a host's reading of the time ``at``; old readings have a separate limit."""
@@ -136,15 +126,14 @@ class Limits:
         return Quota(BURST, int((now - used) / STEP + ROUNDING), used + SPAN)
 
 
-def per_minute(requests: int) -> RateLimitItem:
-    """Return the limit for a number from the settings."""
-    return RateLimitItemPerMinute(requests)
-
-
-def _count_request(counter: RateCounter, limit: int, key: str, now: float) -> Quota:
-    """Count one request against a limit per minute."""
+def _quota(counter: RateCounter, limit: int, key: Hashable, now: float) -> Quota:
     seen = counter.of(key, now)
-    left, reset = limit - len(seen), (seen[0] if seen else now) + MINUTE
+    return Quota(limit, limit - len(seen), (seen[0] if seen else now) + counter.window)
+
+
+def _count_request(counter: RateCounter, limit: int, key: Hashable, now: float) -> Quota:
+    """Count one request against a limit per window of the counter."""
+    _, left, reset, _ = _quota(counter, limit, key, now)
     if not left:
         return Quota(limit, 0, reset, reset - now)
     counter.add(key, now, now)

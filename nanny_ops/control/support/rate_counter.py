@@ -17,7 +17,7 @@ class RateCounter:
 
     def __init__(self, window: float, room: int) -> None:
         """Create an empty counter."""
-        self._window, self._room = window, room
+        self.window, self._room = window, room
         self._seen: OrderedDict[Hashable, array[float]] = OrderedDict()
 
     def __len__(self) -> int:
@@ -32,7 +32,7 @@ class RateCounter:
         seen = self._seen.get(key)
         if seen is None:
             return array("d")
-        start = now - self._window
+        start = now - self.window
         while seen and seen[0] <= start:
             del seen[0]
         while seen and seen[-1] > now:
@@ -47,7 +47,7 @@ class RateCounter:
         else:
             self._seen.move_to_end(key)
         insort(seen, instant)
-        self._sweep(now - self._window)
+        self._sweep(now - self.window)
 
     def _sweep(self, start: float) -> None:
         for _ in range(SWEPT):

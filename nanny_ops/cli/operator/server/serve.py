@@ -1,7 +1,6 @@
 """Run the control plane."""
 
 import asyncio
-import gc
 import ipaddress
 import os
 import resource
@@ -10,27 +9,22 @@ import ssl
 import sys
 from functools import partial
 from pathlib import Path
-from types import ModuleType
 from typing import Annotated, Any, cast
 
 import typer
+import uvicorn
+from fastapi import FastAPI
 
+from nanny_ops.cli.operator.server.serve_http import HttpProtocol
+from nanny_ops.cli.operator.server.serve_socket import SocketProtocol
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.terminal.text_input import read_bytes
+from nanny_ops.control.app import configure_logging, create_app
+from nanny_ops.control.settings import Settings, is_loopback
+from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.machine import readiness
-from nanny_ops.machine.light_import import without
 from nanny_ops.protocol import text_file
-
-# structlog and cryptography load these where they are installed, for features that are not used here: 7 MiB.
-with without("rich", "pygments", "greenlet", "bcrypt"):
-    import uvicorn
-    from fastapi import FastAPI
-
-    from nanny_ops.cli.operator.server.serve_http import HttpProtocol
-    from nanny_ops.control.app import configure_logging, create_app
-    from nanny_ops.control.settings import Settings, is_loopback
-    from nanny_ops.control.settings_loader import load
 
 app = Noun()
 #: Seconds that running requests get at shutdown; streams are closed at once and reconnect elsewhere.
@@ -73,8 +67,6 @@ def serve(
     listener = bind(settings)
     settings = settings.model_copy(update={"port": listener.getsockname()[1]})
     sys.stderr.write(f"nanny-ops listens on {settings.host} port {settings.port}\n")
-    # FastAPI would load the former Pydantic only to refuse its models: 1.4 MiB.
-    sys.modules.setdefault("pydantic.v1", cast("ModuleType", None))
     app = create_app(settings)
     loaded = load_tls(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
     Server(loaded).run(sockets=[listener])
@@ -206,8 +198,6 @@ def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
 
 
 def _socket_protocol(settings: Settings, config: uvicorn.Config, **arguments: Any) -> asyncio.Protocol:
-    from nanny_ops.cli.operator.server.serve_socket import SocketProtocol  # loads websockets, which agents do not use
-
     # For each connection, since the setting changes at run time. An escaped character has six bytes in JSON.
     config.ws_max_size = max(SOCKET_MESSAGE_CAP, 6 * settings.max_message_length + 4096)
     return SocketProtocol(config, **arguments)
@@ -217,15 +207,6 @@ class Server(uvicorn.Server):
     """Closes the event streams before it waits for connections to end; they would never end by themselves."""
 
     _reported_ready = False
-
-    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        """Start, and exclude long-lived objects from garbage collection.
-
-        A full collection over all modules stops every request for about 100 ms, once a second under load.
-        """
-        await super().startup(sockets)
-        gc.collect()
-        gc.freeze()
 
     async def on_tick(self, counter: int) -> bool:
         """Notify systemd when the store is open; exit if it cannot be opened, instead of answering 503 forever."""

@@ -1,8 +1,8 @@
 """uvicorn's WebSocket protocol, changed so that every close code reaches the client and every connection ends."""
 
 from functools import lru_cache
+from typing import Any
 
-from uvicorn._types import ASGISendEvent
 from uvicorn.protocols.utils import ClientDisconnected
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 from websockets.frames import CloseCode, Frame, Opcode
@@ -45,7 +45,7 @@ class SocketProtocol(WebSocketsSansIOProtocol):
             self.transport.write_eof()
         self.close_timer = self.loop.call_later(LINGER, self.transport.abort)
 
-    async def send(self, message: ASGISendEvent) -> None:
+    async def send(self, message: Any) -> None:
         """Send a message of the application. Raises ClientDisconnected once the connection is closing."""
         if not self.writable.is_set():
             await self.writable.wait()

@@ -173,8 +173,9 @@ def values(source: Source, rows: list[dict[str, Any]], incomplete: str) -> dict[
 
 
 def _fetch(source: Source, incomplete: str, found: list[dict[str, Any]]) -> None:
+    import httpx
+
     from nanny_ops.cli.operator.support.credential import connect
-    from nanny_ops.machine.light_httpx import httpx
 
     narrowed = {source.narrowed_by: incomplete} if source.narrowed_by else {}
     with (

@@ -9,10 +9,11 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import httpx
+
 from nanny_ops.cli.operator.support import private_file
 from nanny_ops.client.response import decode_object
 from nanny_ops.errors import SettingsError
-from nanny_ops.machine.light_httpx import httpx
 
 #: The route that exchanges a refresh token for new tokens.
 PATH = "/api/auth/refresh"

@@ -11,7 +11,7 @@ from fastapi.responses import RedirectResponse
 from pydantic import BaseModel, Field
 
 from nanny_ops.control.accounts import identity as account_identity
-from nanny_ops.control.accounts import sessions
+from nanny_ops.control.accounts import oidc, sessions
 from nanny_ops.control.accounts.api.user import set_session_cookie
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
@@ -130,8 +130,6 @@ async def start_single_sign_on(
     request: Request, control: Control, target: Annotated[str, Query(alias="next", max_length=2000)] = ""
 ) -> RedirectResponse:
     """Redirect to the provider; ``next`` is a path of the console, or a URL of an authorized origin."""
-    from nanny_ops.control.accounts import oidc  # every enrolment loads this router, and needs no authlib
-
     if browser.local_path(target, "") != target and origin_of(target) not in control.settings.origins:
         raise ValidationFailed("next: give a path of this site, or a URL of an authorized origin.", field="next")
     request.state.target = target
@@ -152,8 +150,6 @@ async def finish_single_sign_on(
     error_description: Parameter = "",
 ) -> RedirectResponse:
     """Handle the provider's response, and redirect to ``next`` with a session or an error."""
-    from nanny_ops.control.accounts import oidc
-
     now, cookie = control.clock(), browser.host_cookie(request, ATTEMPT)
     kept = control.sessions.keyring.decrypt(ATTEMPT, request.cookies.get(cookie, ""), now, ATTEMPT_LIFETIME)
     request.state.target = kept["target"] if kept else ""

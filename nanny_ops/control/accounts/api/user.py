@@ -25,7 +25,7 @@ from nanny_ops.control.http.state import (
     state_of,
     token_of,
 )
-from nanny_ops.control.support.limit import LOGIN, per_minute
+from nanny_ops.control.support.limit import LOGIN
 from nanny_ops.protocol.metrics import Accepted
 from nanny_ops.protocol.user import CurrentUser, LoginAnswer, SessionTokens
 
@@ -97,7 +97,7 @@ async def refresh_session(body: SessionRenewal, control: Control) -> dict[str, A
 @router.get("/users/me", response_model=CurrentUser, operation_id="get_me")
 async def get_current_user(request: Request, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show your own account, and in the headers your general rate limit; this request does not count."""
-    limit = per_minute(control.settings.rate_limit_requests)
+    limit = control.settings.rate_limit_requests
     add_quota_headers(request.scope, control.limits.peek(limit, "general", person.id))
     user = await control.database.read(lambda tx: user_store.get(tx, person.id))
     assert user is not None  # noqa: S101  the session has just found it

@@ -8,6 +8,7 @@ from fastapi import Form, Query, Response
 
 from nanny_ops.control.chat import chat_run, threads
 from nanny_ops.control.chat.api import turn as turn_api
+from nanny_ops.control.chat.pages.markdown import to_html
 from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.chat.turn import NEW, Question
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
@@ -97,8 +98,6 @@ async def decide_action(
 @router.get("/{thread_id}")
 async def show_chat(visit: AsVisit, thread_id: str, skip: Annotated[int, Query(ge=0, le=2**31)] = 0) -> Response:
     """Show the messages of a thread, without the newest ``skip``."""
-    from nanny_ops.control.chat.pages.markdown import to_html
-
     found = await visit.control.database.read(lambda tx: _read(tx, visit, thread_id, skip))
     return visit.render("chat.html", **found, skip=skip, pages=PAGES, markdown=to_html, key=secrets.token_hex())
 

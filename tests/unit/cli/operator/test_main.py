@@ -97,7 +97,7 @@ def loaded_by(*arguments: str) -> set[str]:
     code = (
         "import atexit, json, sys; sys.argv[0] = 'nanny-ops'; "
         "atexit.register(lambda: sys.stderr.write(json.dumps(sorted(sys.modules)))); "
-        "from nanny_ops.cli.operator.main import main; main()"
+        "from nanny_ops.cli.launch import operator; operator()"
     )
     env = {**os.environ, "NANNY_URL": "http://127.0.0.1:9", "NANNY_TOKEN": "x"}
     done = subprocess.run(

@@ -1,5 +1,7 @@
 """Tokens: what is signed is believed, nothing else."""
 
+import hmac
+from base64 import urlsafe_b64encode
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -26,6 +28,23 @@ def test_expired_and_foreign_tokens_are_told_apart() -> None:
         RING.read_access(old, datetime.now(UTC))
     with pytest.raises(TokenInvalid):
         RING.read_access(Keyring(b"other" * 8).access_token("agent-1", "agent", datetime.now(UTC)), datetime.now(UTC))
+
+
+def test_a_token_of_a_release_that_signed_with_pyjwt_is_read() -> None:
+    secret, now = b"s" * 32, datetime.now(UTC)
+    claims = {"iss": "nanny-ops", "sub": "user-1", "aud": "user", "iat": now.timestamp(), "exp": 2**33, "jti": "x"}
+    token = jwt.encode(claims, hmac.digest(secret, b"access token", "sha256"), headers={"kid": "any"})
+    assert Keyring(secret).read_access(token, now).subject == "user-1"
+
+
+@pytest.mark.parametrize(
+    "header",
+    [b"", b"1", b"null", b'"alg"', b'["alg"]', b'{"alg":[]}', b'{"alg":"HS256","crit":1}', b"\xff", b"[" * 5000],
+    ids=lambda header: repr(header[:30]),
+)
+def test_a_token_with_a_malformed_header_is_refused(header: bytes) -> None:
+    with pytest.raises(TokenInvalid):
+        RING.read_access(urlsafe_b64encode(header).decode().rstrip("=") + ".e30.AAAA", datetime.now(UTC))
 
 
 def test_an_unsigned_token_is_refused() -> None:

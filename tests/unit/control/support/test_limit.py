@@ -7,12 +7,11 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from limits import RateLimitItemPerMinute
 
 from nanny_ops.control.support import limit
 from nanny_ops.control.support.limit import BACKFILL, Limits, Quota
 
-TWICE = RateLimitItemPerMinute(2)
+TWICE = 2
 AT = 1_800_000_000.0
 DAY = 86_400
 
