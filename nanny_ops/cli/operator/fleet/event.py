@@ -6,11 +6,10 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.fleet import proxmox
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.list_follower import Every, Watched, tail
-from nanny_ops.cli.operator.support.name_lookup import ALL
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, moment, show
 from nanny_ops.cli.terminal.value_format import label, written
 from nanny_ops.client import Client
@@ -93,7 +92,7 @@ def _object(client: Client, name: str) -> str:
     if any(node["name"] == name for node in client.inventory("nodes", ALL)):
         return f"node/{name}"
     try:
-        guest = proxmox.pick(client.inventory("guests", ALL), name, proxmox.GUEST_NAMES, "guest")
+        guest = pick(client.inventory("guests", ALL), name, GUEST_NAMES, "guest")
     except NotFound:
         raise NotFound(
             f"There is no guest or node '{name}'; write other objects as --json shows them: lxc/101."

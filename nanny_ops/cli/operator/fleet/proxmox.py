@@ -1,9 +1,8 @@
 """``nanny-ops cluster|node|guest|storage|task``: what agents have reported of Proxmox VE."""
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
-from importlib import import_module
 from typing import Annotated, Any, get_args
 
 import typer
@@ -14,12 +13,12 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.list_follower import Every, Watched, follow
-from nanny_ops.cli.operator.support.name_lookup import is_vmid
-from nanny_ops.cli.operator.support.short_id import id_argument, match
+from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, pick, to_vmid
+from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, show
 from nanny_ops.client import Client
 from nanny_ops.client.fleet import InventoryNoun
-from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.errors import NotFound, SettingsError
 from nanny_ops.protocol.inventory import FactState
 from nanny_ops.protocol.proxmox import GuestKind, GuestStatus, StorageStatus
 from nanny_ops.protocol.units import measured, percent, rate, release, share, size
@@ -35,7 +34,9 @@ class NodeGroup(NounGroup):
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Return a command by its name."""
         if cmd_name == "patch":
-            return typer.main.get_command(import_module("nanny_ops.cli.operator.maintenance.maintenance").app)
+            from nanny_ops.cli.operator.maintenance import maintenance
+
+            return typer.main.get_command(maintenance.app)
         return super().get_command(ctx, cmd_name)
 
 
@@ -47,7 +48,6 @@ task = Noun("Failed tasks of Proxmox VE.")
 #: The keys that identify objects; an id takes precedence over a name that looks like one.
 CLUSTER_NAMES = ("id", "cluster_id", "cluster_name")
 NODE_NAMES = ("id", "name")
-GUEST_NAMES = ("id", "vmid", "name")
 CLUSTERS: dict[str, Column] = {
     "cluster": "cluster_name",
     "status": "status",
@@ -265,26 +265,6 @@ def show_task(
     """Show a task that failed."""
     with connect() as client:
         show_detail(client.inventory_item("tasks", name), as_json=as_json)
-
-
-def to_vmid(client: Client, name: str) -> str:
-    """Return the number of the guest with this name; a number is kept, since its guest may be gone. Raises as pick."""
-    return name if is_vmid(name) else str(pick(client.inventory("guests", 100_000), name, GUEST_NAMES, "guest")["vmid"])
-
-
-def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str) -> dict[str, Any]:
-    """Return the one object with this name. Raises NotFound, or Conflict if there are several."""
-    for key in names:
-        found = [row for row in known if str(row.get(key)) == name]
-        if len(found) > 1:
-            raise Conflict(
-                f"There are {len(found)} with the {key} '{name}'; give its id ('nanny-ops {item} list --json')."
-            )
-        if found:
-            return found[0]
-    if full_id := match(name, (str(row["id"]) for row in known)):
-        return next(row for row in known if row["id"] == full_id)
-    raise NotFound(f"There is no {item} '{name}'; 'nanny-ops {item} list' shows all.")
 
 
 def _list(

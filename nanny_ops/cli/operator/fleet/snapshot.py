@@ -5,12 +5,11 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.fleet import proxmox
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import find_agent
+from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.operator.support.short_id import UUID
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, moment, show, show_one
 from nanny_ops.client import Client
@@ -159,11 +158,11 @@ def _where(client: Client, guest: str, agent: str, cluster: str) -> dict[str, st
     if guest:
         known = client.inventory("guests", 100_000)
         try:
-            chosen = proxmox.pick(known, guest, proxmox.GUEST_NAMES, "guest")
+            chosen = pick(known, guest, GUEST_NAMES, "guest")
         except Conflict:  # each cluster has its own numbers
             within = [row for row in known if found.get("agent_id") in (None, row["agent_id"])]
             within = [row for row in within if cluster in ("", row["cluster"], row["cluster_name"])]
-            chosen = proxmox.pick(within, guest, proxmox.GUEST_NAMES, "guest")
+            chosen = pick(within, guest, GUEST_NAMES, "guest")
         found["guest_id"] = chosen["id"]
     return found
 
@@ -171,4 +170,4 @@ def _where(client: Client, guest: str, agent: str, cluster: str) -> dict[str, st
 def _named(client: Client, name: str) -> str:
     """Return the id of the snapshot with this name. Raises NotFound, or Conflict if there are several."""
     rows = [asdict(snapshot) for snapshot in client.snapshots(100_000, past="true")]
-    return str(proxmox.pick(rows, name, ("name",), "snapshot")["id"])
+    return str(pick(rows, name, ("name",), "snapshot")["id"])

@@ -7,7 +7,6 @@ from typing import Annotated, get_args
 
 import typer
 
-from nanny_ops.cli.operator.fleet.proxmox import GUEST_NAMES, pick
 from nanny_ops.cli.operator.investigations import investigation_view
 from nanny_ops.cli.operator.patching.order import follow_order, show_orders, show_status, watch_order
 from nanny_ops.cli.operator.support import name_lookup
@@ -15,7 +14,7 @@ from nanny_ops.cli.operator.support.choice import OrderOutcome, choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import ALL, Places
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, Places, pick
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.prompt import confirm
 from nanny_ops.cli.terminal.table import AsJson, Limit, printable, show_one

@@ -7,11 +7,10 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.fleet import proxmox
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import find_agent
+from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.client import Client
@@ -108,7 +107,7 @@ def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:
     if agent:
         return {"scope": "host", "agent_id": find_agent(client, agent)["agent_id"]}
     if guest:
-        found = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
+        found = pick(client.inventory("guests", 100_000), guest, GUEST_NAMES, "guest")
         return {"scope": "guest", "guest_id": found["id"]}
     return {"scope": "fleet"}
 

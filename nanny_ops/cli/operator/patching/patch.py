@@ -7,13 +7,12 @@ from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli.operator.fleet import proxmox
 from nanny_ops.cli.operator.patching import patch_batch, patch_run
 from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
+from nanny_ops.cli.operator.support.name_lookup import Places, find_agent, to_vmid
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
@@ -52,7 +51,7 @@ def list_patches(
     with connect() as client:
         agent_id = find_agent(client, agent)["agent_id"] if agent else ""
         filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "mode": mode}
-        found = [asdict(patch) for patch in client.patches(limit, vmid=proxmox.to_vmid(client, guest), **filters)]
+        found = [asdict(patch) for patch in client.patches(limit, vmid=to_vmid(client, guest), **filters)]
         if found and not as_json:
             places = Places(client, [row["target"] for row in found])
             found = [{**row, **places.of(row)} for row in found]

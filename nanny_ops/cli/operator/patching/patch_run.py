@@ -7,7 +7,6 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import typer
 
-from nanny_ops.cli.operator.fleet import proxmox
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.operator.patching.patch_view import follow
@@ -15,7 +14,7 @@ from nanny_ops.cli.operator.patching.patch_wait import Waiter
 from nanny_ops.cli.operator.support.choice import choice as one_of
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import find_agent, is_vmid
+from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, is_vmid, pick
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, show_one, warn
 from nanny_ops.client import Client
@@ -318,7 +317,7 @@ def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
         )
     if not guest:
         raise SettingsError("Name the targets: --agent for a host, --guest for a guest, or a selection such as --all.")
-    found = proxmox.pick(client.inventory("guests", 100_000), guest, proxmox.GUEST_NAMES, "guest")
+    found = pick(client.inventory("guests", 100_000), guest, GUEST_NAMES, "guest")
     return found["agent_id"], f"{found['kind']}-{found['vmid']}"
 
 
@@ -328,7 +327,7 @@ def _vmids(client: Client, agent: str, guests: list[str]) -> list[int]:
     if agent:
         agent_id = find_agent(client, agent)["agent_id"]
         known = [guest for guest in known if guest["agent_id"] == agent_id]
-    vmids = [proxmox.pick(known, guest, proxmox.GUEST_NAMES, "guest")["vmid"] for guest in guests]
+    vmids = [pick(known, guest, GUEST_NAMES, "guest")["vmid"] for guest in guests]
     for vmid in vmids:
         if sum(guest["vmid"] == vmid for guest in known) > 1:
             raise Conflict(f"Several clusters have a guest {vmid}; give --vmid with --cluster.")

@@ -9,6 +9,8 @@ from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import parse_vmid
 
+#: The keys that identify a guest; an id takes precedence over a name that looks like one.
+GUEST_NAMES = ("id", "vmid", "name")
 ID = re.compile(r"\b(agent|cluster|team|guest|node)-(?:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|default)\b")
 #: A page size that covers all rows.
 ALL = 100_000
@@ -111,3 +113,23 @@ class Places:
         """Return the cells ``where`` and ``host`` of an order."""
         agent_id = order["agent_id"]
         return {"where": self.target(agent_id, order["target"]), "host": self.host(agent_id)}
+
+
+def to_vmid(client: Client, name: str) -> str:
+    """Return the number of the guest with this name; a number is kept, since its guest may be gone. Raises as pick."""
+    return name if is_vmid(name) else str(pick(client.inventory("guests", 100_000), name, GUEST_NAMES, "guest")["vmid"])
+
+
+def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str) -> dict[str, Any]:
+    """Return the one object with this name. Raises NotFound, or Conflict if there are several."""
+    for key in names:
+        found = [row for row in known if str(row.get(key)) == name]
+        if len(found) > 1:
+            raise Conflict(
+                f"There are {len(found)} with the {key} '{name}'; give its id ('nanny-ops {item} list --json')."
+            )
+        if found:
+            return found[0]
+    if full_id := match(name, (str(row["id"]) for row in known)):
+        return next(row for row in known if row["id"] == full_id)
+    raise NotFound(f"There is no {item} '{name}'; 'nanny-ops {item} list' shows all.")

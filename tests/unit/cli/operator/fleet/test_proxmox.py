@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.cli.operator.fleet.proxmox import pick
+from nanny_ops.cli.operator.support.name_lookup import pick
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.units import release
 
