@@ -43,8 +43,8 @@ def trust(settings: Settings, dependencies: Dependencies, options: argparse.Name
         print(_shown(offered))
         return 0
     origin: Origin = "offline" if options.offline else "control-plane"
-    chosen = [replace(key, origin=origin, how="file", since=stamp(dependencies.now()), vouched_by=[])
-              for key in _named(offered, options.keys)]  # fmt: skip
+    named, now = _named(offered, options.keys), stamp(dependencies.now())
+    chosen = [replace(key, origin=origin, how="file", since=now, vouched_by=[]) for key in named]
     _write(helper_config.state_dir, chosen)
     print(f"The helper also trusts these keys from now on: {', '.join(key.key_id for key in chosen)}.")
     return 0

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from itertools import zip_longest
 
 from rich.cells import cell_len
 
@@ -37,12 +38,7 @@ def fit_widths(table: Sequence[Sequence[str]], room: int) -> list[int]:
 def lines(row: Sequence[str], widths: Sequence[int]) -> list[str]:
     """Return the lines of a row."""
     folded = [fold(cell, width) for cell, width in zip(row, widths, strict=False)]
-    height = max(map(len, folded), default=0)
-    return [
-        GAP.join(_padded(cell[at] if at < len(cell) else "", width) for cell, width in zip(folded, widths, strict=True))
-        .rstrip()
-        for at in range(height)
-    ]  # fmt: skip
+    return [GAP.join(map(_padded, line, widths)).rstrip() for line in zip_longest(*folded, fillvalue="")]
 
 
 def fold(text: str, width: int) -> list[str]:

@@ -12,10 +12,10 @@ import structlog
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.fleet import patch_status, snapshot
+from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package, unprotected
+from nanny_ops.control.patching import package, status_update, unprotected
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -184,7 +184,7 @@ def ingest(
     snapshot.remember(tx, ended, metadata.report, now)
     has_looked = to is Status.COMPLETED or outcome is Outcome.PARTIAL
     is_complete = has_looked and listed and package.covers_all_packages(ended)
-    patch_status.remember(tx, ended, metadata.report, now, is_complete=is_complete)
+    status_update.remember(tx, ended, metadata.report, now, is_complete=is_complete)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
 

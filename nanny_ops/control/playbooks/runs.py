@@ -121,9 +121,16 @@ def scope(tx: Tx, person: Person, request: PlaybookRunRequest) -> PlaybookScope:
 
 
 def place(
-    tx: Tx, person: Person, request: PlaybookRunRequest, entry: Entry, digest: str, home: str, terms: Settings,
-    now: datetime, key: str = "",
-) -> tuple[StoredOrder, bool]:  # fmt: skip
+    tx: Tx,
+    person: Person,
+    request: PlaybookRunRequest,
+    entry: Entry,
+    digest: str,
+    home: str,
+    terms: Settings,
+    now: datetime,
+    key: str = "",
+) -> tuple[StoredOrder, bool]:
     """Order a run; return it, and whether it is new. The same ``key`` returns the same run for a day.
 
     Raises Forbidden, NotFound, ValidationFailed, and Conflict where a check must come first.

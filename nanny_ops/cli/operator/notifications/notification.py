@@ -124,12 +124,15 @@ def remove(name: Name, as_json: AsJson = False) -> None:
         _print(client.remove_notification_target(name), "Removed", as_json=as_json)
 
 
+def _words(values: list[str] | None) -> list[str]:
+    """Split the values of a repeatable option at commas and spaces."""
+    return " ".join(values or ()).replace(",", " ").split()
+
+
 def _fields(
     url: Path | None, secret: Path | None, rules: list[str] | None, events: list[str] | None
 ) -> dict[str, object]:
-    rules, events = (
-        [word for text in given or () for word in text.replace(",", " ").split()] for given in (rules, events)
-    )
+    rules, events = _words(rules), _words(events)
     for rule in rules:
         if rule not in get_args(NotificationRule):
             raise SettingsError(f"There is no rule {rule!r}; use {', '.join(get_args(NotificationRule))}.")

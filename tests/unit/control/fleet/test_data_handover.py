@@ -18,7 +18,7 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.task_store import Task
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package
+from nanny_ops.control.patching import package, status_update
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.upkeep import UpkeepRow
@@ -70,7 +70,7 @@ class Alone(Site):
                 )  # fmt: skip
                 order_store.add(tx, done)
                 package.remember(tx, done, [change], self.now)
-                patch_status.remember(tx, done, None, self.now, is_complete=True)
+                status_update.remember(tx, done, None, self.now, is_complete=True)
 
         self.database.write_now(write)
 

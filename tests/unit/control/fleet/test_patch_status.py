@@ -14,7 +14,7 @@ from nanny_ops.control.fleet import fleet, patch_status
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package
+from nanny_ops.control.patching import package, status_update
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
@@ -50,7 +50,7 @@ class Results:
         def write(tx: Tx) -> None:
             order_store.add(tx, done)
             package.remember(tx, done, changes, self.now, report)
-            patch_status.remember(tx, done, report, self.now, is_complete=good and package.covers_all_packages(done))
+            status_update.remember(tx, done, report, self.now, is_complete=good and package.covers_all_packages(done))
 
         self.database.write_now(write)
 
