@@ -16,8 +16,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console import asset, display, navigation
-from nanny_ops.control.console import terms as console_terms
+from nanny_ops.control.console import asset, display, navigation, terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.state import state_of
@@ -126,5 +125,5 @@ TEMPLATES.filters.update(
     size=units.size,
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, navigation=navigation.entries_for, version=__version__)
-TEMPLATES.globals.update(node_url=navigation.node_url, terms=console_terms)
+TEMPLATES.globals.update(node_url=navigation.node_url, terms=terms)
 TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from annotated_types import Ge, Le
 from fastapi import Response
 
-from nanny_ops.control.console import terms as console_terms
+from nanny_ops.control.console import terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import read_record, split
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
@@ -71,7 +71,7 @@ async def add_schedule(visit: AsVisit) -> Response:
     fields = await read_record(visit, Fields, *Fields.__annotations__)
     fields = replace(fields, team_id=person.team_for("operator", "patch", fields.team_id))
     window, request = (
-        _window(fields, [day for day in console_terms.DAYS if day in sent.getlist("days")]),
+        _window(fields, [day for day in terms.DAYS if day in sent.getlist("days")]),
         _terms(visit, fields),
     )
     runs = await window_api.preview_new_window(window, person, control, RUNS)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.control.console import terms as console_terms
+from nanny_ops.control.console import terms
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -20,19 +20,19 @@ from nanny_ops.protocol.window import WindowRequest
     ],
 )
 def test_selections(select: Select, noun: str, text: str) -> None:
-    assert (console_terms.noun(select), console_terms.selection(select)) == (noun, text)
+    assert (terms.noun(select), terms.selection(select)) == (noun, text)
 
 
 def test_no_field_of_a_selection_is_left_out() -> None:
     for name in vars(Select()):
-        assert console_terms.exclusion(Select(**{name: {"kinds": ["lxc"], "updates": "any"}.get(name, ["x"])})), name
+        assert terms.exclusion(Select(**{name: {"kinds": ["lxc"], "updates": "any"}.get(name, ["x"])})), name
 
 
 def test_a_policy_keeps_the_options_that_have_no_words() -> None:
     policy = PatchTerms(mode="apply", protect="require-snapshot", snapshot_keep=2, exclude=["nginx"])
     brief = ["Install updates", "no reboot", "snapshot required", "exclude nginx"]
-    assert console_terms.policy(RolloutTerms(policy=policy), brief=True) == brief
-    assert set(console_terms.policy(RolloutTerms(policy=policy))) == {*brief, "keep 2 snapshots"}
+    assert terms.policy(RolloutTerms(policy=policy), brief=True) == brief
+    assert set(terms.policy(RolloutTerms(policy=policy))) == {*brief, "keep 2 snapshots"}
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,4 @@ def test_a_policy_keeps_the_options_that_have_no_words() -> None:
     ],
 )
 def test_windows(cron: str, text: str) -> None:
-    assert (
-        console_terms.window(WindowRequest(name="w", cron=cron, duration_seconds=5400))
-        == f"{text} (UTC), for 1 h 30 min"
-    )
+    assert terms.window(WindowRequest(name="w", cron=cron, duration_seconds=5400)) == f"{text} (UTC), for 1 h 30 min"
