@@ -42,7 +42,7 @@ from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.limit import Limits
 from nanny_ops.control.support.process_metrics import ProcessMetrics
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import now
 
 log = structlog.get_logger()
 
@@ -193,7 +193,7 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
 def prepare(database: Database) -> None:
     """Migrate a database to the newest revision and load the shipped data."""
     schema.upgrade(database)
-    database.write_now(lambda tx: team_store.ensure_default(tx, micros(now())))
+    database.write_now(lambda tx: team_store.ensure_default(tx, now()))
     database.write_now(lambda tx: scripts.ship(tx, now()))
 
 

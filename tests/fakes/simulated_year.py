@@ -98,7 +98,7 @@ class Year(SimulatedFleet):
     def control(self, tx: Tx) -> datetime:
         if self.now < self.outage_until:
             return self.outage_until
-        due = from_micros(tx.connection.execute(_NEXT_DUE).scalar() or NEVER)
+        due = tx.connection.execute(_NEXT_DUE).scalar() or from_micros(NEVER)
         if due <= self.now:
             schedule_run.advance_due(tx, self.now)
         return min(due, super().control(tx))

@@ -11,6 +11,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import token_store
 from nanny_ops.control.accounts.users import operates
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.user import LeftBehind
@@ -60,7 +61,7 @@ def _made_in(tx: Tx, team_id: str, now: datetime) -> list[LeftBehind]:
         return found + [
             LeftBehind(kind="schedule", id=schedule.id, name=schedule.name, team_id=team_id, user_id=user_id)
             for schedule in schedule_store.filter_by(tx, team_id=team_id)
-            if schedule.paused_until != schedule_store.INDEFINITELY
+            if schedule.paused_until != INDEFINITELY
             for user_id in sorted({schedule.created_by, schedule.updated_by})
         ]
 

@@ -15,7 +15,7 @@ from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import local_time, occurrence
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp
+from nanny_ops.protocol.clock import TICK, parse_stamp, stamp
 from nanny_ops.protocol.schedule import CalendarEntry, ScheduleCalendar
 
 #: Maximum number of schedules in a calendar, of entries, and of entries of one schedule: hourly for a month.
@@ -112,8 +112,6 @@ def _entries(
             yield entry(span.start, span.end, "paused" if paused else "skipped", reason)
         else:
             yield entry(span.start, span.end, "planned", span.note)
-    for run in schedule_run_store.between(
-        tx, schedule.id, micros(since), min(micros(until) - 1, micros(now)), MAX_PER_SCHEDULE + 1
-    ):
-        if run.start_at >= micros(since):
-            yield entry(from_micros(run.start_at), from_micros(run.end_at), run.state, run.reason)
+    for run in schedule_run_store.between(tx, schedule.id, since, min(until - TICK, now), MAX_PER_SCHEDULE + 1):
+        if run.start_at >= since:
+            yield entry(run.start_at, run.end_at, run.state, run.reason)

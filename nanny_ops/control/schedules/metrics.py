@@ -44,7 +44,7 @@ def _of_schedules(tx: Tx, names: dict[str, str]) -> list[Metric]:
         paused.add_metric(values, row.paused)
         for metric, at in ((following, row.next_at), (last, row.last_at)):
             if at is not None:
-                metric.add_metric(values, at // 1_000_000)
+                metric.add_metric(values, int(at.timestamp()))
     return [following, last, missed, paused]
 
 

@@ -6,7 +6,7 @@ under the ID that the agent holds, and leaves its target out of the rollout.
 
 from collections.abc import Iterator
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
@@ -24,16 +24,17 @@ from nanny_ops.control.schedules.store import offline_schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.errors import NannyError
+from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.rollout import MAX_TARGETS
 
 
 class Draft(NamedTuple):
-    """An order for a target, and the microseconds that it is expected to take."""
+    """An order for a target, and how long it is expected to take."""
 
     place: str
     order: StoredOrder
-    needs: int
+    needs: timedelta
 
 
 def drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str = "") -> list[Draft]:
@@ -71,7 +72,7 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
         except NannyError:  # the rollout lists it as left out, with the reason
             continue
         seconds = estimates.patch(target.place) + request.policy.bake_seconds
-        yield Draft("/".join(target.place), order, seconds * 1_000_000)
+        yield Draft("/".join(target.place), order, timedelta(seconds=seconds))
 
 
 def place(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> set[estimate.Place]:
@@ -81,7 +82,7 @@ def place(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> set[estimate.P
     ids = {(item.agent_id, item.place): item.id for item in held if item.place not in done}
     for draft in drafts(tx, schedule, now) if ids and schedule.offline else ():
         if key := ids.get((draft.order.agent_id, draft.place)):
-            lifecycle.create(tx, replace(draft.order, id=key, expires_at=run.end_at - draft.needs))
+            lifecycle.create(tx, replace(draft.order, id=key, expires_at=micros(run.end_at - draft.needs)))
             done.add(draft.place)
     return {(scope, target) for scope, _, target in (key.partition("/") for key in done)}
 

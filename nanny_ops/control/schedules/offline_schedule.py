@@ -27,7 +27,7 @@ from nanny_ops.control.scripts import scripts, signature
 from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.control.windows import definition, occurrence
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp
+from nanny_ops.protocol.clock import micros, parse_stamp, stamp
 from nanny_ops.protocol.offline_schedule import (
     OfflineOccurrence,
     OfflineSchedule,
@@ -46,7 +46,10 @@ REISSUE = 1800
 
 def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
     """Return a text that changes with the team's offline schedules and its holds, and from time to time."""
-    state: list[object] = [(item.id, item.revision, item.checked_at, item.next_at) for item in _schedules(tx, agent)]
+    state: list[object] = [
+        (item.id, item.revision, micros(item.checked_at), item.next_at and micros(item.next_at))
+        for item in _schedules(tx, agent)
+    ]
     if state:
         offset = int.from_bytes(hashlib.sha256(agent.id.encode()).digest()[:4])  # not all agents at once
         state += [(now.timestamp() + offset) // REISSUE]
@@ -71,7 +74,7 @@ def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: dat
     held = next(iter(offline_schedule_store.filter_by(tx, id=order_id, agent_id=agent.id)), None)
     if held is None:
         raise NotFound(f"No order {order_id[:64]!r} was signed for this agent.")
-    started_at = min(micros(now), max(held.occurrence, micros(parse_stamp(start.started_at))))
+    started_at = micros(min(now, max(held.occurrence, parse_stamp(start.started_at))))
     if (schedule := schedule_store.get(tx, held.schedule_id)) is not None:
         schedule = _advance_if_due(tx, schedule, now)
     if order_store.find(tx, order_id) is None:
@@ -98,7 +101,7 @@ def _schedules(tx: Tx, agent: HostAgent) -> Iterator[Schedule]:
 
 
 def _advance_if_due(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
-    due = schedule.due_at is not None and schedule.due_at <= micros(now)
+    due = schedule.due_at is not None and schedule.due_at <= now
     return schedule_run.advance(tx, schedule, now) if due else schedule
 
 
@@ -114,20 +117,20 @@ def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iter
                 yield held
     spans = islice(schedule_span.planned(schedule, occurrence.load(tx, schedule.window_id), now), OCCURRENCES)
     for span in takewhile(lambda span: span.start < now + HORIZON, spans):
-        start, end = micros(span.start), micros(span.end)
+        start, end = span.start, span.end
         for place, order, needs in drafts:
             if start + needs < end:
-                key = f"patch-{uuid.uuid5(uuid.NAMESPACE_OID, f'{schedule.id} {start} {agent.id} {place}')}"
-                draft = vars(replace(order, id=key, expires_at=end - needs))
+                key = f"patch-{uuid.uuid5(uuid.NAMESPACE_OID, f'{schedule.id} {micros(start)} {agent.id} {place}')}"
+                draft = vars(replace(order, id=key, expires_at=micros(end - needs)))
                 yield OfflineOrder(key, agent.team_id, agent.id, schedule.id, start, place, draft)
 
 
 def _to_schedule(tx: Tx, agent: HostAgent, held: Sequence[OfflineOrder], key_id: str) -> OfflineSchedule:
-    occurrences: dict[tuple[str, int], OfflineOccurrence] = {}
+    occurrences: dict[tuple[str, datetime], OfflineOccurrence] = {}
     needed = set()
     for item in held:
         record = record_of(StoredOrder(**item.draft))
-        empty = OfflineOccurrence(schedule_id=item.schedule_id, start=stamp(from_micros(item.occurrence)), orders=[])
+        empty = OfflineOccurrence(schedule_id=item.schedule_id, start=stamp(item.occurrence), orders=[])
         occurrences.setdefault((item.schedule_id, item.occurrence), empty).orders.append(record)
         needed |= {record["script_id"], *(hook["script_id"] for hook in record.get("hooks", ()))}
     kept = {key: _to_script(tx, agent, key, key_id) for key in sorted(needed)}

@@ -13,7 +13,7 @@ from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, occurrence
 from nanny_ops.control.windows.occurrence import Occurrences, Span
-from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, TICK, stamp
 
 SCHEDULES = definition.Definitions("schedule", schedule_store.find, reserved=("calendar", "calendar.ics"))
 #: Maximum occurrences recorded after an outage.
@@ -23,7 +23,7 @@ MISSED = "No control plane ran while the window was open, or the clock jumped ov
 
 def advance_due(tx: Tx, now: datetime) -> None:
     """Advance all schedules that are due, in the caller's transaction."""
-    while keys := schedule_store.due(tx, micros(now)):
+    while keys := schedule_store.due(tx, now):
         for key in keys:
             advance_by_id(tx, key, now)
 
@@ -39,26 +39,26 @@ def advance_by_id(tx: Tx, key: str, now: datetime) -> Schedule | None:
 def postpone(tx: Tx, key: str, now: datetime) -> None:
     """Retry a schedule whose step has failed in a minute, so that it does not block others."""
     if (schedule := schedule_store.get(tx, key)) is not None:
-        schedule_store.change(tx, schedule, due_at=micros(now + timedelta(minutes=1)), checked_at=micros(now))
+        schedule_store.change(tx, schedule, due_at=now + timedelta(minutes=1), checked_at=now)
 
 
 def advance(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
     """Advance a schedule to the current time, with its team locked; idempotent."""
-    occurrences, at = occurrence.load(tx, schedule.window_id), micros(now)
+    occurrences = occurrence.load(tx, schedule.window_id)
     current = occurrences.current(now)
-    if schedule.checked_at > at + schedule_store.SKEW:
-        schedule_run_store.remove_future(tx, schedule.id, at)
+    if schedule.checked_at > now + schedule_store.SKEW:
+        schedule_run_store.remove_future(tx, schedule.id, now)
     _follow_window(tx, schedule, current, now)
     schedule = _record_missed(tx, schedule, occurrences, current, now)
-    if current is not None and _is_undecided(tx, schedule, current, at):
+    if current is not None and _is_undecided(tx, schedule, current, now):
         # An edit may have moved the occurrence that was to be skipped to now.
-        moved = schedule.skip_at is not None and schedule.skip_at > at and not schedule_span.is_paused(schedule, now)
-        schedule = replace(schedule, skip_at=micros(current.start)) if moved else schedule
+        moved = schedule.skip_at is not None and schedule.skip_at > now and not schedule_span.is_paused(schedule, now)
+        schedule = replace(schedule, skip_at=current.start) if moved else schedule
         if reason := schedule_span.skip_reason(schedule, current.start):
             _record(tx, schedule, new_run(schedule, current, "skipped", reason), now)
         else:
             schedule = open_run(tx, schedule, new_run(schedule, current, "open"), now)
-    if schedule.paused_until is not None and schedule.paused_until <= at:
+    if schedule.paused_until is not None and schedule.paused_until <= now:
         schedule = schedule_store.change(tx, schedule, paused_until=None)
         SCHEDULES.emit(tx, schedule, "resumed", now)
     return _plan(tx, schedule, occurrences, now)
@@ -69,9 +69,9 @@ def new_run(schedule: Schedule, span: Span, state: str, reason: str = "") -> Run
     return Run(
         id=f"occurrence-{uuid.uuid4()}",
         schedule_id=schedule.id,
-        occurrence=micros(span.start),
-        start_at=micros(span.start),
-        end_at=micros(span.end),
+        occurrence=span.start,
+        start_at=span.start,
+        end_at=span.end,
         state=state,
         reason=reason,
     )
@@ -84,12 +84,12 @@ def open_run(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Schedule:
     schedule_run_store.add(tx, run := replace(run, is_open=True))
     run = schedule_run_store.change(tx, run, **work.start(tx, schedule, run, now)._asdict())
     _emit(tx, schedule, run, "opened" if run.state == "open" else run.state, now)
-    return schedule if run.state != "open" else schedule_store.change(tx, schedule, last_at=micros(now))
+    return schedule if run.state != "open" else schedule_store.change(tx, schedule, last_at=now)
 
 
 def close_run(tx: Tx, schedule: Schedule, run: Run, now: datetime, reason: str = "") -> None:
     """Close a run; running orders finish."""
-    state, end = "closed" if run.state == "open" else run.state, max(run.start_at, min(run.end_at, micros(now)))
+    state, end = "closed" if run.state == "open" else run.state, max(run.start_at, min(run.end_at, now))
     run = schedule_run_store.change(
         tx, run, is_open=False, state=state, end_at=end, reason=f"{run.reason} {reason}".strip()
     )
@@ -104,35 +104,35 @@ def _follow_window(tx: Tx, schedule: Schedule, current: Span | None, now: dateti
         return
     end = schedule_span.end_of(schedule, run, current, now)
     if end <= now:
-        close_run(tx, schedule, run, now, "A change of the window closed it." if micros(now) < run.end_at else "")
-    elif micros(end) != run.end_at:
-        schedule_run_store.change(tx, run, end_at=micros(end))
-        if micros(end) < run.end_at:
+        close_run(tx, schedule, run, now, "A change of the window closed it." if now < run.end_at else "")
+    elif end != run.end_at:
+        schedule_run_store.change(tx, run, end_at=end)
+        if end < run.end_at:
             offline_order.stop(tx, run, "The window was shortened.", now)
 
 
-def _is_undecided(tx: Tx, schedule: Schedule, span: Span, at: int) -> bool:
+def _is_undecided(tx: Tx, schedule: Schedule, span: Span, now: datetime) -> bool:
     """Return whether an occurrence needs a run; one that an edit has moved keeps the run that it has."""
-    if schedule_run_store.of_occurrence(tx, schedule.id, micros(span.start)) is not None:
+    if schedule_run_store.of_occurrence(tx, schedule.id, span.start) is not None:
         return False
     if schedule_span.is_new(schedule, span):
         return True
-    return not schedule_run_store.between(tx, schedule.id, micros(span.start), at + schedule_store.SKEW, 1)
+    return not schedule_run_store.between(tx, schedule.id, span.start, now + schedule_store.SKEW, 1)
 
 
 def _record_missed(
     tx: Tx, schedule: Schedule, occurrences: Occurrences, current: Span | None, now: datetime
 ) -> Schedule:
     """Record the occurrences that passed since the last step, with one event for all that were missed."""
-    if schedule.start_at is None or schedule.start_at > micros(now):
+    if schedule.start_at is None or schedule.start_at > now:
         return schedule
-    started = takewhile(lambda span: span.start <= now, occurrences.allowed_after(from_micros(schedule.start_at - 1)))
+    started = takewhile(lambda span: span.start <= now, occurrences.allowed_after(schedule.start_at - TICK))
     missed = []
     for span in islice(started, MAX_MISSED):
         if (
             span != current
             and span.end <= now
-            and schedule_run_store.of_occurrence(tx, schedule.id, micros(span.start)) is None
+            and schedule_run_store.of_occurrence(tx, schedule.id, span.start) is None
         ):
             reason = schedule_span.skip_reason(schedule, span.start)
             schedule_run_store.add(
@@ -147,14 +147,14 @@ def _record_missed(
 
 def _plan(tx: Tx, schedule: Schedule, occurrences: Occurrences, now: datetime) -> Schedule:
     """Store the next times of a schedule, and pass the open run to its work."""
-    at, run = micros(now), schedule_run_store.get_open(tx, schedule.id)
-    skips, schedule = (schedule.skip_at or 0) > at, replace(schedule, skip_at=None)
+    run = schedule_run_store.get_open(tx, schedule.id)
+    skips, schedule = (schedule.skip_at or EPOCH) > now, replace(schedule, skip_at=None)
     if skips:  # it means the next occurrence, wherever an edit has moved that
         schedule = replace(schedule, skip_at=_start(next(schedule_span.planned(schedule, occurrences, now), None)))
     start_at = _start(next(occurrences.allowed_after(now), None))
     next_at = _start(next(schedule_span.planned(schedule, occurrences, now), None))
     schedule = schedule_store.change(
-        tx, schedule, checked_at=at, start_at=start_at, next_at=next_at, skip_at=schedule.skip_at
+        tx, schedule, checked_at=now, start_at=start_at, next_at=next_at, skip_at=schedule.skip_at
     )
     ask_at = work.request_early_approval(tx, schedule, now) if run is None else None
     work.follow(tx, schedule, None if schedule_span.is_paused(schedule, now) else run, now)
@@ -162,8 +162,8 @@ def _plan(tx: Tx, schedule: Schedule, occurrences: Occurrences, now: datetime) -
     return schedule_store.change(tx, schedule, due_at=min(filter(None, times), default=None))
 
 
-def _start(span: Span | None) -> int | None:
-    return None if span is None else micros(span.start)
+def _start(span: Span | None) -> datetime | None:
+    return None if span is None else span.start
 
 
 def _record(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> None:
@@ -172,5 +172,5 @@ def _record(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> None:
 
 
 def _emit(tx: Tx, schedule: Schedule, run: Run, event: str, now: datetime, **more: int) -> None:
-    detail = {"run_id": run.id, "start": stamp_micros(run.start_at), "end": stamp_micros(run.end_at), **more}
+    detail = {"run_id": run.id, "start": stamp(run.start_at), "end": stamp(run.end_at), **more}
     SCHEDULES.emit(tx, schedule, event, now, **detail, reason=run.reason, **work.order_ids(run))

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.schedules import conflict, offline_order, work
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules.run import SCHEDULES, advance
@@ -16,7 +17,7 @@ from nanny_ops.control.windows import definition, local_time, occurrence
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.control.windows.window_service import WINDOWS
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.schedule import ScheduleRequest, ScheduleRunRequest
 
 
@@ -37,9 +38,9 @@ def draft(
     team_id = old.team_id if old else person.team_for("operator", "patch", request.team_id)
     definition.lock(tx, team_id)
     SCHEDULES.check_name(tx, team_id, request.name, request.description, old)
-    window, at = WINDOWS.get(tx, [team_id], request.window), micros(now)
+    window = WINDOWS.get(tx, [team_id], request.window)
     work.check(tx, team_id, request)
-    first = {"id": f"schedule-{uuid.uuid4()}", "created_by": person.id, "created_at": at, "checked_at": at}
+    first = {"id": f"schedule-{uuid.uuid4()}", "created_by": person.id, "created_at": now, "checked_at": now}
     values = (vars(old) if old else first) | {
         "team_id": team_id,
         "name": request.name,
@@ -48,7 +49,7 @@ def draft(
         "revision": definition.revision(),
         "offline": request.offline,
         "updated_by": person.id,
-        "updated_at": at,
+        "updated_at": now,
     }
     schedule, revision = Schedule(**values), schedule_store.revision_of_team(tx, team_id)
     if revision != checked:
@@ -91,12 +92,12 @@ def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
 def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedule:
     """Pause a schedule until a given time, or until it is resumed. Raises Forbidden, NotFound, ValidationFailed."""
     schedule = SCHEDULES.get_to_change(tx, person, key)
-    end = micros(local_time.parse_time(until, occurrence.load(tx, schedule.window_id).zone, "until")) if until else None
-    if end is not None and end <= micros(now):
-        raise ValidationFailed(f"until: {stamp_micros(end)} has passed; name a later time, or none.", field="until")
-    if schedule.paused_until != (end or schedule_store.INDEFINITELY):
-        schedule = schedule_store.change(tx, schedule, paused_until=end or schedule_store.INDEFINITELY, skip_at=None)
-        SCHEDULES.log(tx, schedule, "pause", "paused", now, until=stamp_micros(end) or "")
+    end = local_time.parse_time(until, occurrence.load(tx, schedule.window_id).zone, "until") if until else None
+    if end is not None and end <= now:
+        raise ValidationFailed(f"until: {stamp_optional(end)} has passed; name a later time, or none.", field="until")
+    if schedule.paused_until != (end or INDEFINITELY):
+        schedule = schedule_store.change(tx, schedule, paused_until=end or INDEFINITELY, skip_at=None)
+        SCHEDULES.log(tx, schedule, "pause", "paused", now, until=stamp_optional(end) or "")
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None:
         offline_order.stop(tx, run, "The schedule was paused.", now)
     return advance(tx, schedule, now)
@@ -118,7 +119,7 @@ def skip(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
         return schedule
     if schedule.next_at is None:
         raise Conflict(f"The schedule '{schedule.name}' has no next run to skip; it is paused or finished.")
-    SCHEDULES.log(tx, schedule, "skip", "changed", now, skip_at=stamp_micros(schedule.next_at))
+    SCHEDULES.log(tx, schedule, "skip", "changed", now, skip_at=stamp_optional(schedule.next_at))
     return advance(tx, schedule_store.change(tx, schedule, skip_at=schedule.next_at), now)
 
 

@@ -5,12 +5,13 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
 from nanny_ops.control.windows.occurrence import Occurrences, Span
-from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.clock import EPOCH
 
 #: Time within which the scheduler opens a run for an occurrence that has started.
 TICK = timedelta(seconds=5)
@@ -26,23 +27,23 @@ def current_and_next(tx: Tx, schedule_id: str, now: datetime) -> tuple[Span | No
     started = occurrences.current(now)
     if started and is_new(schedule, started) and not skip_reason(schedule, started.start):
         following = replace(started, start=min(now + TICK, started.end))
-    if run is None or micros(now) < run.start_at or is_paused(schedule, now):
+    if run is None or now < run.start_at or is_paused(schedule, now):
         return None, following
     end = end_of(schedule, run, started, now)
-    return Span(from_micros(run.start_at), end) if now < end else None, following
+    return Span(run.start_at, end) if now < end else None, following
 
 
 def planned(schedule: Schedule, occurrences: Occurrences, now: datetime) -> Iterator[Span]:
     """Yield the occurrences after now in which a schedule will run."""
-    if schedule.paused_until != schedule_store.INDEFINITELY:
-        since = max(now, from_micros((schedule.paused_until or 0) - 1))
-        yield from (span for span in occurrences.allowed_after(since) if micros(span.start) != schedule.skip_at)
+    if schedule.paused_until != INDEFINITELY:
+        since = max(now, (schedule.paused_until or EPOCH) - TICK)
+        yield from (span for span in occurrences.allowed_after(since) if span.start != schedule.skip_at)
 
 
 def end_of(schedule: Schedule, run: Run, current: Span | None, now: datetime) -> datetime:
     """Return when an open run ends; it follows changes of its window, whose open occurrence is ``current``."""
-    end = from_micros(run.end_at)
-    if run.occurrence is None or micros(now) < run.start_at or end <= now:
+    end = run.end_at
+    if run.occurrence is None or now < run.start_at or end <= now:
         return end
     if current is None:
         return now
@@ -51,12 +52,12 @@ def end_of(schedule: Schedule, run: Run, current: Span | None, now: datetime) ->
 
 def is_new(schedule: Schedule, span: Span) -> bool:
     """Return whether the scheduler has yet to decide about an occurrence."""
-    return schedule.start_at is not None and micros(span.start) >= schedule.start_at
+    return schedule.start_at is not None and span.start >= schedule.start_at
 
 
 def is_paused(schedule: Schedule, instant: datetime) -> bool:
     """Return whether a schedule is paused at an instant."""
-    return micros(instant) < (schedule.paused_until or 0)
+    return instant < (schedule.paused_until or EPOCH)
 
 
 def is_paused_by_id(tx: Tx, schedule_id: str, now: datetime) -> bool:
@@ -68,4 +69,4 @@ def skip_reason(schedule: Schedule, start: datetime) -> str:
     """Return why a schedule skips the occurrence with this start, else an empty text."""
     if is_paused(schedule, start):
         return "The schedule is paused."
-    return "Skipped on request." if micros(start) == schedule.skip_at else ""
+    return "Skipped on request." if start == schedule.skip_at else ""

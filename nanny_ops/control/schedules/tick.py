@@ -10,14 +10,13 @@ from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import store as window_store
-from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
 
 
 async def advance_schedules(database: Database, clock: Callable[[], datetime]) -> None:
     """Advance the schedules that are due, each in a transaction of its own."""
-    while keys := await database.read(lambda tx: schedule_store.due(tx, micros(clock()))):
+    while keys := await database.read(lambda tx: schedule_store.due(tx, clock())):
         for key in keys:
             await _advance(database, key, clock)
 

@@ -6,6 +6,7 @@ from typing import cast
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.fleet import selection_warning
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import span as schedule_span
@@ -13,7 +14,7 @@ from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence
-from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRun
 
 
@@ -41,16 +42,14 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
         window_id=schedule.window_id,
         time_zone=occurrences.zone.key,
         state="paused" if paused else "active" if active else "finished",
-        paused_until=None
-        if schedule.paused_until == schedule_store.INDEFINITELY
-        else stamp_micros(schedule.paused_until),
-        skip_at=stamp_micros(schedule.skip_at),
+        paused_until=None if schedule.paused_until == INDEFINITELY else stamp_optional(schedule.paused_until),
+        skip_at=stamp_optional(schedule.skip_at),
         next=occurrences.to_response(following) if following else None,
         last_run=_to_run(tx, last) if last else None,
         missed=schedule.missed,
         created_by=schedule.created_by,
-        created_at=stamp(from_micros(schedule.created_at)),
-        updated_at=stamp(from_micros(schedule.updated_at)),
+        created_at=stamp(schedule.created_at),
+        updated_at=stamp(schedule.updated_at),
     )
 
 
@@ -65,8 +64,8 @@ def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:
         id=run.id,
         schedule_id=run.schedule_id,
         trigger="manual" if run.occurrence is None else "window",
-        start=stamp(from_micros(run.start_at)),
-        end=stamp(from_micros(run.end_at)),
+        start=stamp(run.start_at),
+        end=stamp(run.end_at),
         state=cast("RunState", run.state),
         reason=run.reason,
         result=work.result(tx, run),

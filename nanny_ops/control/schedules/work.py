@@ -22,7 +22,7 @@ from nanny_ops.control.schedules.store import offline_schedule_store, schedule_r
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.errors import NannyError, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.schedule import RunState, ScheduleRequest
@@ -75,18 +75,18 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     try:
         if schedule.request["maintenance"]:
             return Started("open", _start_maintenance(tx, schedule, run, now).id)
-        return Started("open", _start_rollout(tx, schedule, now, held, run.occurrence).id, note)
+        return Started("open", _start_rollout(tx, schedule, now, held, _number(run)).id, note)
     except NannyError as error:  # raised before anything is written
         return Started("open" if held else "failed", "", f"{note} {error.message}".strip())
 
 
-def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> int | None:
+def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> datetime | None:
     """Request approval for the next run ahead of time; return when to do so, if later."""
     if not schedule.request["approvers"] or schedule.next_at is None or schedule.prepared_for == schedule.next_at:
         return None
     ahead = timedelta(hours=min(APPROVAL_LEAD_HOURS, schedule.request["approval_hours"] / 2))
-    if now < (ask_at := from_micros(schedule.next_at) - ahead):
-        return micros(ask_at)
+    if now < (ask_at := schedule.next_at - ahead):
+        return ask_at
     schedule_store.change(tx, schedule, prepared_for=schedule.next_at)
     if _unfinished(tx, schedule) is None:
         with suppress(NannyError):  # tried again and reported when the window opens
@@ -98,7 +98,7 @@ def follow(tx: Tx, schedule: Schedule, run: Run | None, now: datetime) -> None:
     """Notify unfinished work that ``run`` is open, or that no run is."""
     order = _unfinished(tx, schedule)
     if order is not None and order.kind == "maintenance":
-        maintenance_kind.set_deadline(tx, order.id, from_micros(run.end_at) if run else now, now)
+        maintenance_kind.set_deadline(tx, order.id, run.end_at if run else now, now)
     elif order is not None:
         rollout_kind.wake(tx, schedule.id, now)
 
@@ -190,5 +190,10 @@ def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> S
     )
     person = schedule_terms.operator(schedule)
     return maintenance_kind.start(
-        tx, person, request, now, schedule_id=schedule.id, not_after=from_micros(run.end_at), occurrence=run.occurrence
+        tx, person, request, now, schedule_id=schedule.id, not_after=run.end_at, occurrence=_number(run)
     )
+
+
+def _number(run: Run) -> int | None:
+    """Return the number from which the id of a run's order is derived, so that a restore gives the same id."""
+    return None if run.occurrence is None else micros(run.occurrence)

@@ -15,7 +15,7 @@ from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.control.windows.store import Calendar, Window
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol import window as wire
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.window import CalendarSource, WindowPreview, WindowRequest
 
 WINDOWS = definition.Definitions("window", window_store.find)
@@ -73,7 +73,7 @@ def change(
     WINDOWS.check_name(tx, old.team_id, request.name, request.description, old)
     check(tx, old, occurrences, now)
     window_store.put_calendars(tx, old.id, [calendar_url.seal(tx, old.id, item) for item in calendars])
-    schedule_store.make_due(tx, old.id, micros(now))
+    schedule_store.make_due(tx, old.id, now)
     body = asdict(replace(request, team_id=old.team_id))
     if body == old.request:
         return old
@@ -100,7 +100,7 @@ def update_calendar(tx: Tx, window: Window, old: Calendar, new: Calendar, now: d
     if not window_store.swap_calendar(tx, old, new):
         return
     if (new.events, new.known_until) != (old.events, old.known_until):
-        schedule_store.make_due(tx, window.id, micros(now))
+        schedule_store.make_due(tx, window.id, now)
     if new.error and not old.error:
         WINDOWS.emit(tx, window, "calendar_failed", now, reason=_warning(new))
 

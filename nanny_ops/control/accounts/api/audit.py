@@ -12,7 +12,7 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.protocol.audit import AuditEntry
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import parse_stamp
 
 router = Router(prefix="/api/audit", tags=["audit"])
 ADMINS: dict[int | str, dict[str, Any]] = {403: {"description": "Needs the role admin"}}
@@ -36,7 +36,7 @@ async def list_audit_entries(
     until: Instant = None,
 ) -> Listed[AuditEntry]:
     """List audit entries, newest first; all filters must match. Admins of a team see the entries of their team."""
-    filters = {"action": action, "actor": actor, "object": resource, "since": _micros(since), "until": _micros(until)}
+    filters = {"action": action, "actor": actor, "object": resource, "since": _parse(since), "until": _parse(until)}
     wanted = audit.visible_entries(person, **filters)
     found, total = await control.database.read(lambda tx: audit_store.page(tx, wanted, paging.limit, paging.offset))
     return paging.of([audit.to_response(row) for row in found], total)
@@ -50,6 +50,5 @@ async def export_audit_log(person: AsPerson, control: Control) -> StreamingRespo
     return StreamingResponse(audit.lines(control.database, wanted), headers=headers, media_type="application/x-ndjson")
 
 
-def _micros(text: str | None) -> int | None:
-    instant: datetime | None = parse_stamp(text) if text else None
-    return None if instant is None else micros(instant)
+def _parse(text: str | None) -> datetime | None:
+    return parse_stamp(text) if text else None

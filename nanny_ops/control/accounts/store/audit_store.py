@@ -83,8 +83,8 @@ class Filter:
     action: str = ""
     actor: str = ""
     object: str = ""
-    since: int | None = None
-    until: int | None = None
+    since: datetime | None = None
+    until: datetime | None = None
 
     def where(self) -> ColumnElement[bool]:
         """Return the condition."""
@@ -97,9 +97,9 @@ class Filter:
         if self.actor:
             found &= (audit.c.actor == self.actor) | (audit.c.name == self.actor)
         if self.since is not None:
-            found &= audit.c.at >= self.since
+            found &= audit.c.at >= micros(self.since)
         if self.until is not None:
-            found &= audit.c.at < self.until
+            found &= audit.c.at < micros(self.until)
         return found
 
 

@@ -9,7 +9,6 @@ from sqlalchemy import ColumnElement, delete, func, insert, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, memberships, teams, users
-from nanny_ops.protocol.clock import from_micros
 
 #: The team that exists from the start.
 DEFAULT = "team-default"
@@ -45,10 +44,10 @@ class Key:
     sealed: bytes
 
 
-def ensure_default(tx: Tx, now: datetime | int) -> None:
+def ensure_default(tx: Tx, now: datetime) -> None:
     """Create the team ``default`` if missing."""
     if tx.connection.execute(select(teams.c.id).where(teams.c.id == DEFAULT)).first() is None:
-        add(tx, DEFAULT, "default", from_micros(now) if isinstance(now, int) else now)
+        add(tx, DEFAULT, "default", now)
 
 
 def add(tx: Tx, team_id: str, name: str, now: datetime) -> None:

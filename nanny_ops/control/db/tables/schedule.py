@@ -1,10 +1,28 @@
 """Windows, schedules and their runs."""
 
-from sqlalchemy import JSON, Boolean, Column, ForeignKey, Index, Integer, String, Table, Text, UniqueConstraint
+from datetime import UTC, datetime
 
-from nanny_ops.control.db.columns import Id, Instant, Micros, metadata, micro_columns, team
+from sqlalchemy import JSON, Boolean, Column, Dialect, ForeignKey, Index, Integer, String, Table, Text, UniqueConstraint
+
+from nanny_ops.control.db.columns import Id, Instant, instants, metadata, team
 
 #: ``revision`` is a random number that changes with ``request``.
+#: The end of a pause that has none, and the number that is stored for it, which is no valid time.
+INDEFINITELY, _STORED_INDEFINITELY = datetime.max.replace(tzinfo=UTC), 2**62
+
+
+class _OpenEnd(Instant):
+    """A time, or INDEFINITELY."""
+
+    cache_ok = True
+
+    def process_bind_param(self, value: datetime | None, dialect: Dialect) -> int | None:
+        return _STORED_INDEFINITELY if value == INDEFINITELY else super().process_bind_param(value, dialect)
+
+    def process_result_value(self, value: int | None, dialect: Dialect) -> datetime | None:
+        return INDEFINITELY if value == _STORED_INDEFINITELY else super().process_result_value(value, dialect)
+
+
 windows = Table(
     "windows",
     metadata,
@@ -48,12 +66,13 @@ schedules = Table(
     Column("revision", Integer, nullable=False),
     Column("offline", Boolean, nullable=False),
     Column("created_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
+    Column("created_at", Instant, nullable=False),
     Column("updated_by", Id, nullable=False),
-    Column("updated_at", Micros, nullable=False),
-    Column("checked_at", Micros, nullable=False, index=True),
-    Column("due_at", Micros, index=True),
-    *micro_columns("start_at", "next_at", "last_at", "skip_at", "prepared_for", "paused_until"),
+    Column("updated_at", Instant, nullable=False),
+    Column("checked_at", Instant, nullable=False, index=True),
+    Column("due_at", _OpenEnd, index=True),
+    *instants("start_at", "next_at", "last_at", "skip_at", "prepared_for"),
+    Column("paused_until", _OpenEnd),
     Column("missed", Integer, nullable=False),
     UniqueConstraint("team_id", "name"),
     Index("ix_schedules_team_id_offline", "team_id", "offline"),
@@ -65,9 +84,9 @@ schedule_runs = Table(
     metadata,
     Column("id", Id, primary_key=True),
     Column("schedule_id", Id, ForeignKey("schedules.id"), nullable=False),
-    Column("occurrence", Micros),
-    Column("start_at", Micros, nullable=False),
-    Column("end_at", Micros, nullable=False, index=True),
+    Column("occurrence", Instant),
+    Column("start_at", Instant, nullable=False),
+    Column("end_at", Instant, nullable=False, index=True),
     Column("is_open", Boolean, nullable=False),
     Column("state", String(16), nullable=False),
     Column("reason", Text, nullable=False),
@@ -85,7 +104,7 @@ offline_orders = Table(
     team(),
     Column("agent_id", Id, nullable=False, index=True),
     Column("schedule_id", Id, nullable=False),
-    Column("occurrence", Micros, nullable=False, index=True),
+    Column("occurrence", Instant, nullable=False, index=True),
     Column("place", String(255), nullable=False),
     Column("draft", JSON, nullable=False),
 )

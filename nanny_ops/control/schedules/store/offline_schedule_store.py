@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, delete, func, insert, select
@@ -22,7 +23,7 @@ class OfflineOrder:
     team_id: str
     agent_id: str
     schedule_id: str
-    occurrence: int
+    occurrence: datetime
     place: str
     draft: dict[str, Any]
 

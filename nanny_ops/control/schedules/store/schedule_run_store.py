@@ -10,7 +10,6 @@ from nanny_ops.control.db.database import DELETE_BATCH, Tx, oldest
 from nanny_ops.control.db.tables.schedule import offline_orders
 from nanny_ops.control.db.tables.schedule import schedule_runs as rows
 from nanny_ops.control.db.transaction import total_of
-from nanny_ops.protocol.clock import micros
 
 _OF_SCHEDULE = select(rows).where(rows.c.schedule_id == bindparam("key"))
 _OPEN = _OF_SCHEDULE.where(rows.c.is_open)
@@ -23,9 +22,9 @@ class Run:
 
     id: str
     schedule_id: str
-    occurrence: int | None
-    start_at: int
-    end_at: int
+    occurrence: datetime | None
+    start_at: datetime
+    end_at: datetime
     state: str
     is_open: bool = False
     reason: str = ""
@@ -49,13 +48,13 @@ def get_open(tx: Tx, schedule_id: str) -> Run | None:
     return None if row is None else Run(**row._mapping)
 
 
-def of_occurrence(tx: Tx, schedule_id: str, start: int) -> Run | None:
+def of_occurrence(tx: Tx, schedule_id: str, start: datetime) -> Run | None:
     """Find the run of an occurrence."""
     row = tx.connection.execute(_OF_OCCURRENCE, {"key": schedule_id, "start": start}).first()
     return None if row is None else Run(**row._mapping)
 
 
-def between(tx: Tx, schedule_id: str, since: int, until: int, limit: int) -> list[Run]:
+def between(tx: Tx, schedule_id: str, since: datetime, until: datetime, limit: int) -> list[Run]:
     """Return runs that end after ``since`` and start by ``until``, newest first."""
     return _newest(
         tx, (rows.c.schedule_id == schedule_id) & (rows.c.end_at > since) & (rows.c.start_at <= until), limit
@@ -81,7 +80,7 @@ def page(tx: Tx, schedule_id: str, limit: int, offset: int) -> tuple[list[Run], 
     return found, total_of(tx, rows, chosen, len(found), limit, offset)
 
 
-def remove_future(tx: Tx, schedule_id: str, now: int) -> None:
+def remove_future(tx: Tx, schedule_id: str, now: datetime) -> None:
     """Delete what was recorded as missed or skipped while the clock was ahead."""
     unopened = rows.c.state.in_(("missed", "skipped")) & (rows.c.start_at > now)
     tx.connection.execute(delete(rows).where((rows.c.schedule_id == schedule_id) & unopened))
@@ -89,7 +88,7 @@ def remove_future(tx: Tx, schedule_id: str, now: int) -> None:
 
 def delete_old(tx: Tx, before: datetime) -> int:
     """Delete some old runs and offline orders; return how many."""
-    old = select(rows.c.id).where((rows.c.end_at < micros(before)) & ~rows.c.is_open).limit(DELETE_BATCH)
+    old = select(rows.c.id).where((rows.c.end_at < before) & ~rows.c.is_open).limit(DELETE_BATCH)
     runs = tx.connection.execute(delete(rows).where(rows.c.id.in_(old)))
     orders = tx.connection.execute(delete(offline_orders).where(oldest(offline_orders.c.occurrence, before)))
     return runs.rowcount + orders.rowcount

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from sqlalchemy import bindparam, delete, func, insert, select, union_all, update
@@ -11,10 +12,8 @@ from nanny_ops.control.db.tables.schedule import schedule_runs, windows
 from nanny_ops.control.db.tables.schedule import schedules as rows
 from nanny_ops.control.db.transaction import total_of
 
-#: ``paused_until`` of a pause without an end.
-INDEFINITELY = 2**62
-#: Microseconds by which the clocks of control planes may differ before it counts as a jump back.
-SKEW = 60_000_000
+#: Time by which the clocks of control planes may differ before it counts as a jump back.
+SKEW = timedelta(minutes=1)
 #: Schedules that one query returns as due.
 BATCH_SIZE = 100
 _BY_ID = select(rows).where(rows.c.id == bindparam("key"))
@@ -37,20 +36,20 @@ class Schedule:
     revision: int
     offline: bool
     created_by: str
-    created_at: int
+    created_at: datetime
     updated_by: str
-    updated_at: int
+    updated_at: datetime
     #: When the scheduler last checked it, and when the next check is due.
-    checked_at: int
-    due_at: int | None = None
+    checked_at: datetime
+    due_at: datetime | None = None
     #: The next start of its window, the next that is neither paused nor skipped, and its last run.
-    start_at: int | None = None
-    next_at: int | None = None
-    last_at: int | None = None
+    start_at: datetime | None = None
+    next_at: datetime | None = None
+    last_at: datetime | None = None
     #: The start that is to be skipped, and the one for which approval was requested.
-    skip_at: int | None = None
-    prepared_for: int | None = None
-    paused_until: int | None = None
+    skip_at: datetime | None = None
+    prepared_for: datetime | None = None
+    paused_until: datetime | None = None
     missed: int = 0
 
 
@@ -60,8 +59,8 @@ class Figures(NamedTuple):
     id: str
     team_id: str
     name: str
-    next_at: int | None
-    last_at: int | None
+    next_at: datetime | None
+    last_at: datetime | None
     missed: int
     paused: bool
 
@@ -111,12 +110,12 @@ def filter_by(tx: Tx, **values: Any) -> list[Schedule]:
     return [Schedule(**row._mapping) for row in tx.connection.execute(query)]
 
 
-def due(tx: Tx, now: int) -> list[str]:
+def due(tx: Tx, now: datetime) -> list[str]:
     """Return some schedules that are due, or were last checked before the clock jumped back."""
     return list(tx.connection.execute(_DUE, {"now": now, "future": now + SKEW}).scalars())
 
 
-def make_due(tx: Tx, window_id: str, now: int) -> None:
+def make_due(tx: Tx, window_id: str, now: datetime) -> None:
     """Make the scheduler check the schedules of a window that has changed."""
     tx.connection.execute(update(rows).where(rows.c.window_id == window_id).values(due_at=now))
 

@@ -11,13 +11,12 @@ from sqlalchemy import func, select
 
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
-from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.db.tables.schedule import INDEFINITELY, schedules
 from nanny_ops.control.schedules import conflict, schedule_service
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.occurrence import Occurrences
-from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
@@ -55,8 +54,10 @@ class ScheduledFleet(SimulatedFleet):
     def control(self, tx: Tx) -> datetime:
         schedule_run.advance_due(tx, self.now)
         following = super().control(tx)
-        due = tx.connection.execute(select(func.min(schedules.c.due_at)).where(schedules.c.due_at < 2**60)).scalar()
-        return min(following, from_micros(due)) if due else following
+        due = tx.connection.execute(
+            select(func.min(schedules.c.due_at)).where(schedules.c.due_at < INDEFINITELY)
+        ).scalar()
+        return min(following, due) if due else following
 
     def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Call a service as an operator."""

@@ -224,7 +224,7 @@ def test_filters_narrow_down(log: Database) -> None:
 
     assert found(action="patch.end") == [6]
     assert found(object="op-1") == [6, 1]
-    assert found(since=3, until=5) == [4, 3]
+    assert found(since=from_micros(3), until=from_micros(5)) == [4, 3]
     assert found(teams=["team-2"]) == []
     assert found(teams=["team-1"], actor="nobody") == []
 
