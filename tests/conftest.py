@@ -10,15 +10,30 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from datetime import datetime
 from pathlib import Path
+from typing import Any
 
 import pytest
+from fastapi import Request
+from fastapi.testclient import TestClient
 from hypothesis import HealthCheck, settings
 from playwright.sync_api import Browser, Page
 
+from nanny_ops.control.accounts import users
+from nanny_ops.control.accounts.principal import HostAgent, Principal
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.app import create_app, prepare
+from nanny_ops.control.http import state
+from nanny_ops.control.scripts import signature
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.feature import ANNOUNCED
 from tests.support import browser, without_netlink
 from tests.support.memory_disk import in_memory
+from tests.support.operator_client import EMAIL, PASSWORD
+from tests.unit.control import batch_site
+from tests.unit.control.sqlite_store import FILE, NOW, with_store
 
 pytest_plugins = ["tests.spec.plugin", "tests.support.tiers"]
 
@@ -129,3 +144,70 @@ def tab(chromium: Browser) -> Iterator[Page]:
     with chromium.new_context() as context:
         context.set_default_timeout(browser.PATIENCE)
         yield context.new_page()
+
+
+@pytest.fixture
+def open_console(chromium: Browser) -> Iterator[Callable[..., Page]]:
+    """Return ``open_console(url, email)``: a tab that confirms each question; an empty address does not sign in.
+
+    An error of a script, a violation of the CSP or a status 500 fails the test.
+    """
+    problems: list[str] = []
+
+    def open_tab(url: str, email: str = "admin@example.com", password: str = PASSWORD, **options: Any) -> Page:
+        context = stack.enter_context(chromium.new_context(base_url=url, viewport=browser.WIDE, **options))
+        context.set_default_timeout(browser.PATIENCE)
+        context.on("weberror", lambda event: problems.append(str(event.error)))
+        context.on("console", lambda line: "Content Security Policy" in line.text and problems.append(line.text))
+        context.on("response", lambda response: response.status == 500 and problems.append(f"500 {response.url}"))
+        context.on("dialog", lambda dialog: dialog.accept())
+        if email:
+            form = {"email": email, "password": password}
+            assert context.request.post("/console/sign-in", form=form, max_redirects=0).status == 303
+        return context.new_page()
+
+    with contextlib.ExitStack() as stack:
+        yield open_tab
+    assert not problems
+
+
+@pytest.fixture
+def now() -> datetime:
+    """Return the instant at which the test begins."""
+    return NOW
+
+
+@pytest.fixture(scope="session")
+def empty_store(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the file of a migrated, empty SQLite store, to be copied: to migrate anew for each test takes longer."""
+    return with_store(tmp_path_factory.mktemp("store")) / FILE
+
+
+async def _agent_or_caller(request: Request) -> Principal:
+    """Let the agent call the routes that only agents may call."""
+    needs = request.scope["route"].dependant.dependencies if "route" in request.scope else ()
+    if any(needed.call is state.host_agent for needed in needs):
+        return HostAgent("a1", batch_site.TEAM, "pve1")
+    return (await state.session(request))[0]
+
+
+@pytest.fixture
+def fleet(tmp_path: Path, now: datetime, empty_store: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TestClient]:
+    """Return an operator's client of the app, whose store has a cluster with the agent ``a1`` on its node pve1."""
+    shutil.copy(empty_store, tmp_path)
+    app = create_app(Settings(data_dir=tmp_path))
+    control = app.state.control
+    control.phase, control.clock = "ready", lambda: now
+    prepare(control.database)
+    control.database.write_now(lambda tx: signature.adopt(tx, control.signer, now))
+    batch_site.build(control.database, now)
+    control.database.write_now(lambda tx: agent_store.change(tx, "a1", features=list(ANNOUNCED)))
+    control.database.start()
+    monkeypatch.setattr(state, "principal", _agent_or_caller)
+    hashed = users.hash_password(PASSWORD)
+    control.database.write_now(lambda tx: users.add(tx, EMAIL, "operator", hashed, now))
+    client = TestClient(app, raise_server_exceptions=False)
+    token = client.post("/api/auth/login", json={"email": EMAIL, "password": PASSWORD}).json()["access_token"]
+    client.headers["Authorization"] = f"Bearer {token}"
+    yield client
+    control.database.close()

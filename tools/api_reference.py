@@ -43,7 +43,7 @@ PAGE = {"items", "total", "limit", "offset"}
 def document() -> dict[str, Any]:
     """Return the OpenAPI document."""
     with tempfile.TemporaryDirectory() as data:
-        app = create_app(Settings(data_dir=data))
+        app = create_app(Settings.model_validate({"data_dir": data}))
         app.state.control.database.close()
         return app.openapi()
 
@@ -128,7 +128,8 @@ def _type(schema: Schema, page: str = "") -> str:
     if isinstance(schema.get("additionalProperties"), dict):
         return f"map of {_type(schema['additionalProperties'], page)}"
     names = {"object": "map", "string": "text", "number": "number", "integer": "integer", "boolean": "true or false"}
-    return names.get(schema.get("type", ""), schema.get("type", "any"))
+    kind: str = schema.get("type", "any")
+    return names.get(kind, kind)
 
 
 @cache

@@ -18,9 +18,8 @@ from nanny_ops.protocol.signature import script_message
 from tests.e2e.site import until
 from tests.fakes.model import resolution, serve_model
 from tests.integration.control.conftest import PASSWORD
-from tests.support.console import CHECKED, OpenConsole, check_page, crawl, open_console, sign_in, violations
+from tests.support.console import CHECKED, OpenConsole, check_page, crawl, sign_in, violations
 
-__all__ = ["open_console"]
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]
 #: Its installation waits for a file, so that a test can look at a patch while it runs.
 GATED = Deb(

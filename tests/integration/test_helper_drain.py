@@ -1,5 +1,6 @@
 """A drain through the privileged helper's socket, on a node of the lab."""
 
+from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -8,9 +9,13 @@ import pytest
 from nanny_ops.machine.verbs import DrainJob, StartJob
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
 from tests.integration.test_helper import Helper
-from tests.unit.machine.drain.node import Node, node
+from tests.unit.machine.drain.node import Node, open_node
 
-__all__ = ["node"]
+
+@pytest.fixture
+def node(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Node]:
+    with open_node(tmp_path, getattr(request, "param", "8.4")) as opened:
+        yield opened
 
 
 def test_a_guest_moves_and_the_reading_comes_back(folder: Path, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:

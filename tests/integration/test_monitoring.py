@@ -10,10 +10,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from tests.support.tree import ROOT
-from tests.unit.control.app_fixtures import fleet
-from tests.unit.control.conftest import empty_store, now
 
-__all__ = ["empty_store", "fleet", "now"]
 pytestmark = pytest.mark.skipif(not shutil.which("promtool"), reason="promtool of the package prometheus is missing")
 ALERTS, DASHBOARD = (ROOT / "packaging/monitoring" / name for name in ("alerts.yml", "dashboard.json"))
 

@@ -33,7 +33,3 @@ def launch(*flags: str, program: str | None = None) -> Iterator[Browser]:
         contextlib.closing(playwright.chromium.launch(executable_path=program, args=[*FLAGS, *flags])) as browser,
     ):
         yield browser
-
-
-#: tests.support.console still imports this name; the fixture is in tests/conftest.py.
-chromium = None

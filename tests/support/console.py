@@ -1,27 +1,20 @@
-"""The console in Chromium: ``from tests.support.console import chromium, open_console``."""
+"""What tests do with the console in Chromium; the fixture ``open_console`` opens it."""
 
 import base64
-import contextlib
 import html
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 from urllib.parse import urlsplit
 
-import pytest
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Browser, Page
+from playwright.sync_api import Page
 
-from tests.integration.control.conftest import PASSWORD
-from tests.support.browser import PATIENCE, chromium
 from tests.support.routers import CONSOLE_ROUTES
 from tests.support.tiers import is_full
 
-__all__ = ["chromium"]
-
 OpenConsole = Callable[..., Page]
-WIDE, PHONE = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
+PHONE = {"width": 390, "height": 844}
 SCREENSHOTS = Path(__file__).parents[2] / ".cache" / "screenshots"
 RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
 #: Rules whose result depends on colors, on sizes, or on what only a phone shows.
@@ -40,31 +33,6 @@ def sign_in(page: Page, email: str, password: str) -> None:
     page.get_by_label("Password").fill(password)
     with page.expect_navigation():
         page.get_by_role("button", name="Sign in").click()
-
-
-@pytest.fixture
-def open_console(chromium: Browser) -> Iterator[OpenConsole]:
-    """Return ``open_console(url, email)``: a tab that confirms each question; an empty address does not sign in.
-
-    An error of a script, a violation of the CSP or a status 500 fails the test.
-    """
-    problems: list[str] = []
-
-    def open_tab(url: str, email: str = "admin@example.com", password: str = PASSWORD, **options: Any) -> Page:
-        context = stack.enter_context(chromium.new_context(base_url=url, viewport=WIDE, **options))
-        context.set_default_timeout(PATIENCE)
-        context.on("weberror", lambda event: problems.append(str(event.error)))
-        context.on("console", lambda line: "Content Security Policy" in line.text and problems.append(line.text))
-        context.on("response", lambda response: response.status == 500 and problems.append(f"500 {response.url}"))
-        context.on("dialog", lambda dialog: dialog.accept())
-        if email:
-            form = {"email": email, "password": password}
-            assert context.request.post("/console/sign-in", form=form, max_redirects=0).status == 303
-        return context.new_page()
-
-    with contextlib.ExitStack() as stack:
-        yield open_tab
-    assert not problems
 
 
 def fits(page: Page) -> bool:

@@ -6,12 +6,18 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+import httpx
 import pytest
 from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
+from fastapi.testclient import TestClient
+from typer.testing import CliRunner
 
+from nanny_ops.cli.operator.patching import order
+from nanny_ops.client import Client
 from nanny_ops.control.accounts import users
 from tests.support.memory_disk import in_memory
+from tests.support.operator_client import Command
 
 CHEAP = PasswordHasher.from_parameters(CHEAPEST)
 
@@ -41,3 +47,26 @@ def tmp_path(scratch: str) -> Iterator[Path]:
     folder = tempfile.mkdtemp(dir=scratch)
     yield Path(folder).resolve()
     shutil.rmtree(folder, ignore_errors=True)
+
+
+@pytest.fixture
+def order_command(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> Command:
+    """Return what runs ``nanny-ops order`` against the app and returns what it prints."""
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        path, headers = (
+            request.url.raw_path.decode(),
+            {**request.headers, "Authorization": str(fleet.headers["Authorization"])},
+        )
+        found = fleet.request(request.method, path, content=request.read(), headers=headers)
+        return httpx.Response(found.status_code, headers=dict(found.headers), content=found.content)
+
+    transport = httpx.MockTransport(answer)
+    monkeypatch.setattr(order, "connect", lambda: Client("http://127.0.0.1", transport=transport))
+
+    def run(*words: str) -> str:
+        result = CliRunner().invoke(order.app, words)
+        assert result.exit_code == 0, (result.output, result.exception)
+        return result.output
+
+    return run

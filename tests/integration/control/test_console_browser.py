@@ -8,20 +8,9 @@ from playwright.sync_api import Page, expect
 
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import PASSWORD, STRANGER, Server, email, enrol_by, make_server, sign_in
-from tests.support.console import (
-    PAGES,
-    PHONE,
-    SCREENSHOTS,
-    WIDE,
-    OpenConsole,
-    crawl,
-    fits,
-    open_console,
-    violations,
-)
+from tests.support.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, crawl, fits, violations
 from tests.support.console_site import HOSTILE, MARKUP, Reporter
 
-__all__ = ["open_console"]
 pytestmark = pytest.mark.timeout(300)
 #: Pages that the test of hostile texts has no object for, and those that show no such text.
 NOT_FILLED = {"/console/chat/runs/{run_id}", "/console/maintenances/{order_id}", "/console/playbook-runs/{run_id}"}

@@ -10,10 +10,9 @@ import pytest
 from nanny_ops.control.app import open_database
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import make_server
-from tests.support.console import OpenConsole, check_page, open_console
+from tests.support.console import OpenConsole, check_page
 from tests.unit.control.maintenance.site import Nodes
 
-__all__ = ["open_console"]
 MARKUP = "<img src=x onerror=alert(1)>"
 
 

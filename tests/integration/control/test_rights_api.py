@@ -289,7 +289,7 @@ def test_a_tool_shows_and_changes_only_what_its_caller_may(site: Site, name: str
     arguments |= {"targets": [str(site.vmid)]} if TOOLS[name].execute and not given.keys() & fields else {}
     call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
     orders = site.call("GET", "orders", params={"agent_id": site.agent})["total"]
-    # Who gets through the door of MCP is walked with the routes.
+    # Who may use MCP is tested with the routes.
     for url, body, callers in ((f"/api/tools/{name}", arguments, site.tokens), ("/mcp", call, ("viewer", "stranger"))):
         for who in callers:
             status, text = send(site, who, "POST", url, {"json": body})

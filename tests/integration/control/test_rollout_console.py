@@ -10,10 +10,9 @@ from nanny_ops.control.app import open_database
 from nanny_ops.protocol.clock import now
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.integration.control.conftest import make_server
-from tests.support.console import OpenConsole, check_page, open_console
+from tests.support.console import OpenConsole, check_page
 from tests.unit.control.rollouts import site as rollout_site
 
-__all__ = ["open_console"]
 MARKUP = "<img src=x onerror=alert(1)>\u202e"
 
 

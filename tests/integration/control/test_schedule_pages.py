@@ -10,10 +10,9 @@ from playwright.sync_api import expect
 from nanny_ops.control.app import open_database
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import make_server, sign_in
-from tests.support.console import OpenConsole, check_page, open_console
+from tests.support.console import OpenConsole, check_page
 from tests.unit.control import batch_site
 
-__all__ = ["open_console"]
 NEXT_MONTH = f"{now().replace(day=1) + timedelta(days=31):%Y-%m}"
 
 

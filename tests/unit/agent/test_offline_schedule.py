@@ -25,11 +25,8 @@ from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.offline_schedule import schedule_message
 from tests.fakes.control_plane import FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient, result
-from tests.unit.control.app_fixtures import fleet
 from tests.unit.control.batch_site import TEAM, guest
-from tests.unit.control.conftest import empty_store, now
 
-__all__ = ["empty_store", "fleet", "now"]
 ALLOWED = Policy(offline_windows=True)
 
 

@@ -19,10 +19,6 @@ from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker
 from tests.fakes.control_plane import FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient
-from tests.unit.control.app_fixtures import fleet
-from tests.unit.control.conftest import empty_store, now
-
-__all__ = ["empty_store", "fleet", "now"]
 
 
 class Site:

@@ -1,4 +1,4 @@
-"""A migrated, empty store, once on SQLite and once on PostgreSQL."""
+"""A migrated, empty store on SQLite and on PostgreSQL, simulated fleets in it, and the console."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -6,37 +6,24 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
+from fastapi.testclient import TestClient
 from sqlalchemy import create_engine, text
+from structlog.testing import capture_logs
 
 from nanny_ops.control import legacy
 from nanny_ops.control.db.database import Database, sqlite_url
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.app_fixtures import fleet, order_command
-from tests.unit.control.console_fixtures import console, plain_log
+from tests.support.operator_client import EMAIL, PASSWORD
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.postgres_store import TEMPLATE, PostgresStore, address, create
 from tests.unit.control.rollouts.site import build
-from tests.unit.control.sqlite_store import FILE, NOW, migrate, with_store
-
-__all__ = ["console", "fleet", "order_command", "plain_log"]
+from tests.unit.control.sqlite_store import migrate, with_store
 
 
 @pytest.fixture(scope="session", autouse=True)
 def _older_dialect() -> None:
     """Register the older dialect, as the app does."""
     legacy.register()
-
-
-@pytest.fixture
-def now() -> datetime:
-    """Return the instant at which the test begins."""
-    return NOW
-
-
-@pytest.fixture(scope="session")
-def empty_store(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the file of a migrated, empty SQLite store, to be copied: to migrate anew for each test takes longer."""
-    return with_store(tmp_path_factory.mktemp("store")) / FILE
 
 
 @pytest.fixture(scope="session")
@@ -82,3 +69,19 @@ def sim(database: Database, now: datetime) -> SimulatedFleet:
 @pytest.fixture
 def nodes(database: Database, now: datetime) -> Nodes:
     return Nodes(database, now)
+
+
+@pytest.fixture
+def plain_log() -> Iterator[None]:
+    """Keep structlog from drawing the traceback of a template with all its variables, which takes a minute."""
+    with capture_logs():
+        yield
+
+
+@pytest.fixture
+def console(fleet: TestClient, plain_log: None) -> TestClient:
+    """Return a client with the session cookie of an operator."""
+    client = TestClient(fleet.app)
+    signed_in = client.post("/console/sign-in", data={"email": EMAIL, "password": PASSWORD}, follow_redirects=False)
+    assert signed_in.status_code == 303
+    return client

@@ -1,12 +1,19 @@
 """The stand-in for ha-manager."""
 
+from collections.abc import Iterator
+from pathlib import Path
+
 import pytest
 
 from nanny_ops.lab.ha_command import main
 from nanny_ops.lab.pve.state.availability import HaResource
-from tests.unit.machine.drain.node import Node, node
+from tests.unit.machine.drain.node import Node, open_node
 
-__all__ = ["node"]
+
+@pytest.fixture
+def node(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Node]:
+    with open_node(tmp_path, getattr(request, "param", "8.4")) as opened:
+        yield opened
 
 
 def test_the_status_shows_the_maintenance_mode(node: Node, capsys: pytest.CaptureFixture[str]) -> None:

@@ -15,10 +15,9 @@ from playwright.sync_api import Page, expect
 
 from nanny_ops.control.chat.pages.chat import EXAMPLES
 from tests.integration.control.conftest import Server, sign_in
-from tests.support.console import OpenConsole, check_page, open_console
+from tests.support.console import OpenConsole, check_page
 from tests.support.conversation import CHANGE, PATIENCE, QUESTION, ask, holding, listen, read_turn
 
-__all__ = ["open_console"]
 pytestmark = pytest.mark.timeout(600)
 #: A client that knows only EventSource and fetch, and sets no credentials itself.
 CLIENT = """async (content) => {

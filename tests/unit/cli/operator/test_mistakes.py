@@ -19,13 +19,12 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.prune import KeptSnapshot, Pruning
+from tests.support.operator_client import EMAIL
 from tests.unit.cli.operator.support.test_repetition import COMMANDS
-from tests.unit.control.app_fixtures import EMAIL, fleet, order_command
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.conftest import empty_store, now
 from tests.unit.control.windows.test_ical_reader import calendar
 
-__all__ = ["COMMANDS", "empty_store", "fleet", "now", "order_command"]
+__all__ = ["COMMANDS"]
 Run = Callable[[str], Any]
 TITLES = ("Patch web", "Dispatch", "Canceled: Patch db")
 

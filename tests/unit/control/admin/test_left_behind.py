@@ -11,10 +11,8 @@ from nanny_ops.cli.operator.accounts import team, user
 from nanny_ops.client import Client
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import team_store
-from tests.unit.control.app_fixtures import EMAIL, fleet
-from tests.unit.control.console_fixtures import sign_in_as, submit
+from tests.support.operator_client import EMAIL, sign_in_as, submit
 
-__all__ = ["fleet"]
 MADE = [("agent_token", "static"), ("enrollment_token", "rack"), ("schedule", "nightly")]
 
 

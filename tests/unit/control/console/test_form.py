@@ -4,7 +4,7 @@ import re
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import submit
 
 
 def test_the_input_is_kept_and_the_field_is_marked(console: TestClient) -> None:

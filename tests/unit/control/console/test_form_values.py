@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import submit
 
 
 def test_empty_fields_get_their_defaults_and_unnamed_ones_are_ignored(console: TestClient) -> None:

@@ -7,7 +7,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console import mention
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import place_patch, sign_in_as
+from tests.support.operator_client import place_patch, sign_in_as
 
 
 def test_events_and_the_audit_log_have_names(fleet: TestClient) -> None:

@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import sign_in_as, submit
+from tests.support.operator_client import sign_in_as, submit
 
 
 def test_pages_have_a_strict_policy_and_are_not_stored(console: TestClient) -> None:

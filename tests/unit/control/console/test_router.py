@@ -5,8 +5,8 @@ import re
 import pytest
 from fastapi.testclient import TestClient
 
+from tests.support.operator_client import csrf_of, submit
 from tests.support.routers import CONSOLE_ROUTES
-from tests.unit.control.console_fixtures import csrf_of, submit
 
 PUBLIC = ("/console/sign-in", "/console/static")
 

@@ -5,7 +5,7 @@ import re
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.console.view import TEMPLATES
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import submit
 
 
 def test_no_template_has_inline_script_or_style() -> None:

@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import sign_in_as, submit
+from tests.support.operator_client import sign_in_as, submit
 
 
 def test_a_question_starts_one_unless_it_is_too_short(console: TestClient, fleet: TestClient) -> None:

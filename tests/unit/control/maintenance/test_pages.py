@@ -5,7 +5,7 @@ from datetime import datetime
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import submit
 
 
 def test_a_paused_maintenance_needs_attention(console: TestClient, fleet: TestClient, now: datetime) -> None:

@@ -11,7 +11,7 @@ from nanny_ops.control.admin.pages import LABELS
 from nanny_ops.control.admin.runtime_setting import NAMES
 from nanny_ops.control.playbooks.pages import to_value
 from nanny_ops.protocol.playbook import PlaybookOption
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import submit
 
 
 def test_a_script_is_the_same_however_its_file_was_saved(console: TestClient) -> None:

@@ -1,11 +1,10 @@
 """The node pve1 of a lab, with the containers 101 and 104 and the VM 201. Each sleep is one round of the HA manager."""
 
+import contextlib
 import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
-
-import pytest
 
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, AGENT_TOKEN, Lab
@@ -63,9 +62,9 @@ class Node(ClusterAccess):
         self.lab.manager.act()
 
 
-@pytest.fixture
-def node(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Node]:
-    plan = LabPlan(guests=6, real=0, version=getattr(request, "param", "8.4"))
+@contextlib.contextmanager
+def open_node(tmp_path: Path, version: str = "8.4") -> Iterator[Node]:
+    plan = LabPlan(guests=6, real=0, version=version)
     lab = Lab(plan, tmp_path, cache=tmp_path / "cache", pace=0.0001)
     lab.manager.close()
     with lab, Client(access_of(lab)) as api, Root(lab) as admin:

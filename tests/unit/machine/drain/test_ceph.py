@@ -5,9 +5,8 @@ import pytest
 from nanny_ops.lab.pve.state.cluster import Ceph
 from nanny_ops.machine.drain import ceph
 from nanny_ops.machine.drain.gate import read_gate
-from tests.unit.machine.drain.node import Node, node
+from tests.unit.machine.drain.node import Node
 
-__all__ = ["node"]
 #: Says what Ceph says if the OSDs 0 and 3 hold two replicas of one placement group.
 CEPH = """#!/bin/sh
 [ "$*" = "osd ok-to-stop 0 3" ] || exit 22

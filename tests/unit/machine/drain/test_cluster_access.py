@@ -4,9 +4,7 @@ import pytest
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from tests.unit.machine.drain.node import Node, node
-
-__all__ = ["node"]
+from tests.unit.machine.drain.node import Node
 
 
 def test_the_node_is_not_the_one_that_the_token_talks_to(node: Node) -> None:

@@ -7,9 +7,7 @@ import pytest
 from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.lab.pve.state.cluster import Ceph
 from tests.fakes.simulated_pve import SimulatedPve
-from tests.unit.machine.drain.node import Node, node
-
-__all__ = ["node"]
+from tests.unit.machine.drain.node import Node
 
 
 @pytest.mark.parametrize("node", ["8.4", "9.2"], indirect=True)

@@ -10,9 +10,7 @@ from nanny_ops.lab.pve.state.cluster import Ceph
 from nanny_ops.lab.pve.state.job import Replication
 from nanny_ops.machine.drain import gate
 from nanny_ops.machine.drain.gate import read_gates
-from tests.unit.machine.drain.node import Node, node
-
-__all__ = ["node"]
+from tests.unit.machine.drain.node import Node
 
 
 def closed(node: Node) -> dict[str, str]:

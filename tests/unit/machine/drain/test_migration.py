@@ -12,9 +12,7 @@ from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.journal import MOVING, Journal
 from nanny_ops.machine.drain.migration import Migrator
 from tests.fakes.simulated_pve import HOOK, SimulatedPve
-from tests.unit.machine.drain.node import Node, node
-
-__all__ = ["node"]
+from tests.unit.machine.drain.node import Node
 
 
 @pytest.mark.rows("F15")

@@ -8,9 +8,7 @@ from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.machine.drain.reading import read
 from nanny_ops.protocol.drain import Votes
-from tests.unit.machine.drain.node import Node, node
-
-__all__ = ["node"]
+from tests.unit.machine.drain.node import Node
 
 
 @pytest.mark.parametrize("node", ["8.4", "9.2"], indirect=True)

@@ -9,10 +9,6 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.rollouts import rollout
 from nanny_ops.cli.operator.rollouts.rollout_terms import parse_ring
 from nanny_ops.errors import SettingsError
-from tests.unit.control.app_fixtures import fleet, order_command
-from tests.unit.control.conftest import empty_store, now
-
-__all__ = ["empty_store", "fleet", "now", "order_command"]
 
 
 def run(line: str, answer: str = "", code: int = 0) -> str:

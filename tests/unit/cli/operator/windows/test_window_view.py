@@ -12,11 +12,8 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.cli.operator.windows import window
 from nanny_ops.errors import SettingsError
-from tests.unit.control.app_fixtures import fleet, order_command
-from tests.unit.control.conftest import empty_store, now
 from tests.unit.control.windows.test_ical_reader import calendar
 
-__all__ = ["empty_store", "fleet", "now", "order_command"]
 Shell = Callable[[str], str]
 
 

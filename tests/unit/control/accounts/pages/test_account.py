@@ -3,8 +3,7 @@
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts.store import user_store
-from tests.unit.control.app_fixtures import PASSWORD
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import PASSWORD, submit
 
 
 def test_an_operator_administers_nobody(console: TestClient) -> None:

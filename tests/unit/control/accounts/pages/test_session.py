@@ -2,8 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.app_fixtures import EMAIL, PASSWORD
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import EMAIL, PASSWORD, submit
 
 SIGN_IN = "/console/sign-in"
 

@@ -3,7 +3,7 @@
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import place_patch
+from tests.support.operator_client import place_patch
 
 
 def test_the_end_of_an_order_leads_to_it(console: TestClient, fleet: TestClient) -> None:

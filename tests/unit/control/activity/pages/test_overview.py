@@ -13,8 +13,8 @@ from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.feature import ANNOUNCED, QUESTIONS
 from nanny_ops.protocol.policy import JobToken, PolicyReport
 from tests.support.console_site import Reporter
+from tests.support.operator_client import place_patch, sign_in_as
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.console_fixtures import place_patch, sign_in_as
 
 
 def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:

@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import place_patch
+from tests.support.operator_client import place_patch
 
 
 def test_guests_pages_and_orders_are_found(console: TestClient, fleet: TestClient) -> None:

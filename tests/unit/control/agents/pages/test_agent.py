@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import sign_in_as, submit
+from tests.support.operator_client import sign_in_as, submit
 
 
 def test_an_operator_revokes_an_agent_and_a_viewer_cannot(console: TestClient, fleet: TestClient) -> None:

@@ -3,7 +3,7 @@
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import place_patch, sign_in_as, submit
+from tests.support.operator_client import place_patch, sign_in_as, submit
 
 
 def test_every_kind_of_guest_has_a_page(console: TestClient) -> None:

@@ -7,7 +7,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.console.view import TEMPLATES
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import sign_in_as
+from tests.support.operator_client import sign_in_as
 
 
 def test_a_name_leads_to_the_node_with_its_storage(console: TestClient, fleet: TestClient, now: datetime) -> None:

@@ -13,7 +13,7 @@ from nanny_ops.control.orders.api.order import PLACEABLE, strict
 from nanny_ops.control.routes import ROUTERS
 from nanny_ops.protocol.operation import AnyKind
 from nanny_ops.protocol.reboot import RebootRequest
-from tests.unit.control.app_fixtures import Command
+from tests.support.operator_client import Command
 from tests.unit.control.playbooks.test_runs import OK, end, place
 
 

@@ -5,7 +5,7 @@ import re
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import place_patch, submit
+from tests.support.operator_client import place_patch, submit
 
 
 def test_a_form_that_is_sent_twice_places_one_order(console: TestClient, fleet: TestClient) -> None:

@@ -4,7 +4,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.orders.pages.output import TAIL, to_plain_text
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import place_patch, sign_in_as
+from tests.support.operator_client import place_patch, sign_in_as
 
 
 def test_an_operator_gets_the_end_and_a_viewer_nothing(console: TestClient, fleet: TestClient) -> None:

@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.app_fixtures import Command
+from tests.support.operator_client import Command
 
 
 def test_only_an_ordinary_service_can_be_ordered(fleet: TestClient, order_command: Command) -> None:

@@ -3,7 +3,7 @@
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import submit
 
 
 def test_only_what_was_reviewed_is_ordered(console: TestClient, fleet: TestClient) -> None:

@@ -2,7 +2,7 @@
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import submit
+from tests.support.operator_client import submit
 
 PAGE = "/console/guests/guest-100"
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
-from tests.unit.control.console_fixtures import place_patch, sign_in_as
+from tests.support.operator_client import place_patch, sign_in_as
 
 
 def rows(console: TestClient, path: str) -> list[str]:

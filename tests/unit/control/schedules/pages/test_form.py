@@ -5,7 +5,7 @@ from typing import Any
 
 from fastapi.testclient import TestClient
 
-from tests.unit.control.console_fixtures import sign_in_as, submit
+from tests.support.operator_client import sign_in_as, submit
 
 PAGE = "/console/new-schedule"
 FORM = {

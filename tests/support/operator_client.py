@@ -1,34 +1,18 @@
-"""The console without a browser, on the cluster of ``batch_site``."""
+"""What an operator does with the fixtures ``fleet``, ``order_command`` and ``console``."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable
 from typing import Any
 
-import pytest
 from fastapi.testclient import TestClient
-from structlog.testing import capture_logs
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.tables import core as core_tables
 from nanny_ops.protocol.clock import EPOCH
-from tests.unit.control.app_fixtures import EMAIL, PASSWORD
 
-
-@pytest.fixture
-def plain_log() -> Iterator[None]:
-    """Keep structlog from drawing the traceback of a template with all its variables, which takes a minute."""
-    with capture_logs():
-        yield
-
-
-@pytest.fixture
-def console(fleet: TestClient, plain_log: None) -> TestClient:
-    """Return a client with the session cookie of an operator."""
-    client = TestClient(fleet.app)
-    signed_in = client.post("/console/sign-in", data={"email": EMAIL, "password": PASSWORD}, follow_redirects=False)
-    assert signed_in.status_code == 303
-    return client
+Command = Callable[..., str]
+EMAIL, PASSWORD = "op@example.com", "correct horse battery staple"
 
 
 def csrf_of(client: TestClient, page: str) -> str:
