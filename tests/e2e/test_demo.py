@@ -6,6 +6,8 @@ import shlex
 import signal
 import subprocess
 import sys
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -54,9 +56,16 @@ def test_the_demo_shows_a_dry_run_and_an_apply_in_a_real_container(tmp_path: Pat
     assert_nothing_left(tmp_path)
 
 
-def test_the_first_commands_of_the_readme_work_in_the_demo(tmp_path: Path) -> None:
-    home, log = tmp_path / "demo", tmp_path / "log"
-    home.mkdir()
+@pytest.fixture
+def home() -> Iterator[Path]:
+    """Return a folder that stands for /tmp: simulated guests run as nobody, who cannot enter ``tmp_path``."""
+    with tempfile.TemporaryDirectory(prefix="nanny-test-") as name:
+        Path(name).chmod(0o711)
+        yield Path(name)
+
+
+def test_the_first_commands_of_the_readme_work_in_the_demo(tmp_path: Path, home: Path) -> None:
+    log = tmp_path / "log"
     with log.open("w") as output:
         demo = subprocess.Popen(DEMO, stdout=output, stderr=output, env=ENVIRON | {"TMPDIR": str(home)})
     try:
