@@ -11,10 +11,9 @@ import structlog
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
 
 from nanny_ops.control.admin import retention, runtime_setting
-from nanny_ops.control.agents import node_claim
 from nanny_ops.control.agents.store import duplicate_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import rollup
+from nanny_ops.control.fleet import node_claim, rollup
 from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
 from nanny_ops.control.investigations import trigger

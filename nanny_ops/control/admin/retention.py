@@ -3,7 +3,6 @@
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.store import user_store
-from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.agents.store import enrollment_store, metrics_store
 from nanny_ops.control.chat import threads
 from nanny_ops.control.db.database import DELETE_BATCH, Tx
@@ -16,6 +15,7 @@ from nanny_ops.control.fleet.store import inventory_store, snapshot_store, stora
 from nanny_ops.control.investigations.store import drop_transcripts
 from nanny_ops.control.llm import store as llm_store
 from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.orders.store import retention_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.playbooks.play_report import MAX_ROWS
 from nanny_ops.control.playbooks.store import play_report_store

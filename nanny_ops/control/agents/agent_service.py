@@ -4,20 +4,17 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Literal
 
-from nanny_ops.control.accounts import audit
-from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
+from nanny_ops.control.accounts.principal import HostAgent, Principal
 from nanny_ops.control.agents import duplicate as duplicate_service
-from nanny_ops.control.agents import node_claim
-from nanny_ops.control.agents.store import agent_store, duplicate_store, enrollment_store
+from nanny_ops.control.agents.store import agent_store, duplicate_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.agents.store.duplicate_store import Duplicate
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import data_handover
-from nanny_ops.control.fleet.store import fact_store, proxmox_store
-from nanny_ops.errors import Conflict, Forbidden, NotFound, Unavailable
+from nanny_ops.control.fleet.store import fact_store
+from nanny_ops.errors import Forbidden, NotFound, Unavailable
 from nanny_ops.protocol import agent as wire
 from nanny_ops.protocol.agent import BreakerState, UnreadSection
-from nanny_ops.protocol.clock import from_micros, micros, stamp_micros, stamp_optional
+from nanny_ops.protocol.clock import from_micros, stamp_micros, stamp_optional
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER, AgentStatus
 
 #: Sections that an agent must be able to read; without them nothing else of a cluster is known.
@@ -56,33 +53,6 @@ def require_current_team(tx: Tx, caller: HostAgent) -> None:
     found = agent_store.find(tx, caller.id)
     if found is not None and found.team_id != caller.team_id:
         raise Unavailable("This agent was moved to another team a moment ago; send the request again.")
-
-
-def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
-    """Revoke an agent and all its tokens; idempotent. Raises NotFound or Forbidden."""
-    agent = seen_by(tx, person, agent_id)
-    person.require(agent.team_id, "operator", "enrol")
-    if agent.status != "revoked":
-        proxmox_store.lock(tx)  # before the agent's row, as a report does
-        agent_store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
-        enrollment_store.revoke_families(tx, agent.id, now)
-        audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
-        duplicate_store.delete_for_agent(tx, agent.id)
-        node_claim.release(tx, agent, now)
-        data_handover.hand_over(tx, seen_by(tx, person, agent_id), micros(now))
-    return seen_by(tx, person, agent_id)
-
-
-def confirm(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
-    """Let a duplicate get orders again; idempotent. Raises NotFound, Forbidden, Conflict."""
-    agent = seen_by(tx, person, agent_id)
-    person.require(agent.team_id, "operator", "enrol")
-    if agent.status == "revoked":
-        raise Conflict("This agent was revoked; enrol it again.")
-    node_claim.confirm(tx, agent, now)
-    if duplicate_service.clear(tx, agent.id, now):
-        audit.note(tx, "agent.confirm", agent.id, now, agent.team_id, hostname=agent.hostname)
-    return agent
 
 
 def duplicated(tx: Tx, found: Sequence[Agent], now: datetime) -> Mapping[str, Duplicate]:

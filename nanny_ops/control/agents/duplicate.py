@@ -2,7 +2,7 @@
 
 There are three signs. Two machines with one identity keep replacing each other's streams. A refresh token is reused
 long after it was exchanged: a copy (or an old snapshot) of the token file, which ends the identity for both. Or an
-agent reports the node of another one (:mod:`nanny_ops.control.agents.node_claim`).
+agent reports the node of another one (:mod:`nanny_ops.control.fleet.node_claim`).
 """
 
 from dataclasses import replace

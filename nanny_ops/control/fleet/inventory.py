@@ -11,13 +11,12 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import node_claim
 from nanny_ops.control.agents.agent_service import require_current_team
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet import data_handover, inventory_merge, proxmox, snapshot, storage, task, usage
+from nanny_ops.control.fleet import data_handover, inventory_merge, node_claim, proxmox, snapshot, storage, task, usage
 from nanny_ops.control.fleet.cluster import elect_reporter, identify, may_report, silent_after
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.inventory_merge import MergeContext

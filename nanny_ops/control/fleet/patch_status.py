@@ -18,7 +18,6 @@ from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
-from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.protocol.clock import micros, stamp_micros
 from nanny_ops.protocol.patch_report import System
@@ -206,13 +205,6 @@ def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
     return reporting_agents_store.unreported_ids(tx, "guest", guests, micros(now)) | {
         item.id for item in guests if item.unknown_since is not None
     }
-
-
-def place(tx: Tx, order: StoredOrder) -> tuple[str, str]:
-    """Return the key of an operation's target."""
-    agent = agent_store.find(tx, order.agent_id)
-    scope = (agent.cluster_pk if agent else None) or order.agent_id
-    return scope, target_key(order.agent_id, order.target)
 
 
 def _has_fallen_silent(agent: Agent, now: datetime) -> bool:

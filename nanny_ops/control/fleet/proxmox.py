@@ -15,13 +15,12 @@ from functools import partial
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents import node_claim
 from nanny_ops.control.agents.agent_service import require_current_team
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet import data_handover, inventory_merge
+from nanny_ops.control.fleet import data_handover, inventory_merge, node_claim
 from nanny_ops.control.fleet.cluster import identify
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store

@@ -23,7 +23,7 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, waiting_for
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import hold, options, package_pattern, preview
+from nanny_ops.control.patching import hold, options, package_pattern, preview, status_update
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -235,7 +235,7 @@ def _current(tx: Tx, order: StoredOrder, report: PatchReport) -> PatchReport:
     shield = report.protection
     if shield is None or not shield.name or order.vmid is None:
         return report
-    row = snapshot_store.named(tx, patch_status.place(tx, order)[0], order.vmid, shield.kind, shield.name)
+    row = snapshot_store.named(tx, status_update.place(tx, order)[0], order.vmid, shield.kind, shield.name)
     gone = row is not None and row.state not in snapshot_store.EXISTING_STATES
     return replace(report, protection=replace(shield, removed_since=True)) if gone else report
 

@@ -16,13 +16,14 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status, snapshot
+from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.snapshot_status import LastReadings
 from nanny_ops.control.fleet.store import proxmox_store, selection_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, MANAGED_STATES, Filter, Snapshot
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
@@ -317,7 +318,7 @@ def _plain(result: PruneResult) -> list[Removal]:
 
 def _store_outcomes(tx: Tx, order: StoredOrder, removals: Iterable[Removal], now: datetime) -> None:
     """Store the outcome for each named snapshot, with the reason if it was not removed."""
-    scope, _ = patch_status.place(tx, order)
+    scope, _ = status_update.place(tx, order)
     named = {snapshot.name for snapshot in order.request_as(PruneSpec).snapshots}
     for removal in removals:
         row = (

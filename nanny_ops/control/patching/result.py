@@ -1,4 +1,4 @@
-"""Results of patch operations: stored once, idempotently, even if they are late."""
+"""Results of patch orders: stored once, idempotently, even if they are late."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -12,10 +12,9 @@ import structlog
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package, status_update, unprotected
+from nanny_ops.control.patching import package, snapshot_update, status_update, unprotected
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -52,42 +51,42 @@ class OutputSize:
 class Ingested:
     """The result of an upload: ``counts`` is False if an earlier result is kept; ``new`` is True for the first."""
 
-    operation: StoredOrder
+    order: StoredOrder
     message: str
     counts: bool
     new: bool = False
 
 
-def expected(tx: Tx, agent: HostAgent, operation_id: str) -> StoredOrder:
-    """Return the agent's patch operation. Raises NotFound, or Forbidden for another agent's."""
-    order = with_script(tx, agent, operation_id)
+def expected(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
+    """Return the agent's patch order. Raises NotFound, or Forbidden for another agent's."""
+    order = with_script(tx, agent, order_id)
     if order.kind != "patch":
-        raise NotFound(f"There is no patch operation '{operation_id}'.")
+        raise NotFound(f"There is no patch operation '{order_id}'.")
     return order
 
 
-def with_script(tx: Tx, agent: HostAgent, operation_id: str) -> StoredOrder:
+def with_script(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
     """Return the agent's order that runs a script. Raises NotFound, or Forbidden for another agent's."""
-    order = lifecycle.owned(tx, agent, operation_id)
+    order = lifecycle.owned(tx, agent, order_id)
     if order.script_id is None and order.kind != "patch":
-        raise NotFound(f"There is no order '{operation_id}' that runs a script.")
+        raise NotFound(f"There is no order '{order_id}' that runs a script.")
     return order
 
 
-def report_steps(tx: Tx, agent: HostAgent, operation_id: str, steps: Sequence[Step], now: datetime) -> None:
+def report_steps(tx: Tx, agent: HostAgent, order_id: str, steps: Sequence[Step], now: datetime) -> None:
     """Log which steps of a running job have begun or ended since the last report; ``steps`` are all of them.
 
     Raises NotFound, Forbidden, and Conflict where the result is known.
     """
-    order = expected(tx, agent, operation_id)
+    order = expected(tx, agent, order_id)
     if order.result is not None:
         raise Conflict(f"The operation is {order.status}.", status=order.status)
     _emit_steps(tx, order, steps, _step_outcomes(tx, order), now)
 
 
-def report_output(tx: Tx, agent: HostAgent, operation_id: str, stream: str, size: int, now: datetime) -> None:
+def report_output(tx: Tx, agent: HostAgent, order_id: str, stream: str, size: int, now: datetime) -> None:
     """Log that an output has grown to ``size`` final bytes. Raises NotFound, Forbidden."""
-    event_store.emit_output(tx, with_script(tx, agent, operation_id), stream, size, micros(now))
+    event_store.emit_output(tx, with_script(tx, agent, order_id), stream, size, micros(now))
 
 
 def _emit_rest(
@@ -144,7 +143,7 @@ def identity_fields(order: StoredOrder, metadata: ResultMetadata) -> bytes:
 def ingest(
     tx: Tx,
     agent: HostAgent,
-    operation_id: str,
+    order_id: str,
     metadata: ResultMetadata,
     receipt: str,
     now: datetime,
@@ -152,12 +151,12 @@ def ingest(
     listed: bool = True,
     outputs: Mapping[str, OutputSize] = MappingProxyType({}),
 ) -> Ingested:
-    """End an operation with its result, whose files are in place under ``receipt``.
+    """End an order with its result, whose files are in place under ``receipt``.
 
     Raises Fenced if another claim holds the lease. ``listed`` is False if the script printed no package list, so that a
     missing package means nothing.
     """
-    order = expected(tx, agent, operation_id)
+    order = expected(tx, agent, order_id)
     held = order.receipt
     if held == receipt:
         return Ingested(order, "Patch results uploaded successfully", counts=True)
@@ -181,7 +180,7 @@ def ingest(
         patch_store.add_report(tx, ended, body)
         report = restored(body)
     package.remember(tx, ended, changes if listed else None, now, report)
-    snapshot.remember(tx, ended, metadata.report, now)
+    snapshot_update.remember(tx, ended, metadata.report, now)
     has_looked = to is Status.COMPLETED or outcome is Outcome.PARTIAL
     is_complete = has_looked and listed and package.covers_all_packages(ended)
     status_update.remember(tx, ended, metadata.report, now, is_complete=is_complete)

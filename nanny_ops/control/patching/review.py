@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status, selection
+from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import batches, preview
+from nanny_ops.control.patching import batches, preview, status_update
 from nanny_ops.control.patching.batches import MAX_TARGETS, Picked
 from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
@@ -59,7 +59,7 @@ def of_host(agent: Agent) -> Proposal:
 
 def repeat(tx: Tx, batch: Batch, wanted: PatchTerms) -> Proposal:
     """Return a dry run of a batch's targets, with the wanted exclusions and protection."""
-    picked = {patch_status.place(tx, order): "" for order in batch_store.orders(tx, batch.id)}
+    picked = {status_update.place(tx, order): "" for order in batch_store.orders(tx, batch.id)}
     terms = replace(_terms(batch, wanted), mode="dry-run", exclude=wanted.exclude, security_only=wanted.security_only)
     return _proposal(batch, terms, picked)
 
@@ -81,7 +81,7 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> P
     if len(idle) == len(completed):
         raise Conflict("The dry run shows nothing to install.")
     # A target whose dry run failed is kept, so that it is listed as skipped.
-    picked = {patch_status.place(tx, order): order.id for order in orders if order.id not in idle}
+    picked = {status_update.place(tx, order): order.id for order in orders if order.id not in idle}
     defaults = {name: getattr(DRY_RUN, name) for name in preview.INHERITED_FIELDS}
     return _proposal(batch, replace(terms, mode="apply", **defaults), picked)
 
@@ -96,7 +96,7 @@ def propose_protection(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now:
     terms = replace(shown.order, mode="apply", protect=usual if shown.order.protect == "none" else shown.order.protect)
     if shown.order.mode != "dry-run" or not due or any(order.status in OPEN for order in orders):
         return terms.protect, []
-    places, select = {patch_status.place(tx, order) for order in due}, replace(shown.select, updates="")
+    places, select = {status_update.place(tx, order) for order in due}, replace(shown.select, updates="")
     chosen = selection.choose(tx, batch.team_id, select, Select(), start_stopped=terms.start_stopped, places=places)
     return terms.protect, Forecast(tx, batch.team_id, Work(terms, [now]), chosen.targets, now).warnings(refusals=True)
 

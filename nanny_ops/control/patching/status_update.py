@@ -4,11 +4,11 @@ from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
-from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
-from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
 from nanny_ops.protocol.clock import micros
@@ -38,7 +38,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
 
 
 def _before(tx: Tx, order: StoredOrder) -> Upkeep:
-    scope, target = patch_status.place(tx, order)
+    scope, target = place(tx, order)
     return patch_status_store.find(tx, scope, target) or Upkeep(scope=scope, target=target, team_id=order.team_id)
 
 
@@ -65,3 +65,10 @@ def _emit_restart(tx: Tx, order: StoredOrder, before: Upkeep, after: Upkeep, now
     detail = {"agent_id": order.agent_id, "operation_id": order.id, "why": after.body.get("reboot_why", [])}
     event = fleet_events.Change("restart.needed" if new else "restart.settled", subject, detail=detail)
     fleet_events.emit(tx, where, [event], micros(now))
+
+
+def place(tx: Tx, order: StoredOrder) -> tuple[str, str]:
+    """Return the key of an order's target."""
+    agent = agent_store.find(tx, order.agent_id)
+    scope = (agent.cluster_pk if agent else None) or order.agent_id
+    return scope, target_key(order.agent_id, order.target)

@@ -12,13 +12,13 @@ from typing import Any
 from nanny_ops.control.accounts import request_key, tokens
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import token_store
-from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.reach import summary
 from nanny_ops.control.orders import lifecycle, order_service, output
+from nanny_ops.control.orders.store import retention_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.playbooks import argument
 from nanny_ops.control.playbooks import inventory as playbook_inventory

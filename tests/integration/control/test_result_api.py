@@ -9,9 +9,8 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.tables.core import packages
-from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store import order_store, retention_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.protocol.progress import TRUNCATION_MARK
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in

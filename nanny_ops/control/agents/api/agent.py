@@ -9,6 +9,7 @@ from nanny_ops.control.agents import agent_service, policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
@@ -78,7 +79,7 @@ async def get_agent(agent_id: str, person: AsPerson, control: Control) -> AgentD
 async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
     """Revoke an agent: all its tokens get status 403 and its streams are closed."""
     found = await control.database.write(
-        lambda tx: _shown(tx, [agent_service.revoke(tx, person, agent_id, control.clock())], control)
+        lambda tx: _shown(tx, [agent_decision.revoke(tx, person, agent_id, control.clock())], control)
     )
     control.sessions.forget(agent_id)
     control.streams.close_owner(agent_id)  # also those that are not subscribed yet
@@ -92,7 +93,7 @@ async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wir
 async def confirm_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
     """Let a duplicate get orders again; it is flagged anew if its clone still runs. Needs the role operator."""
     found = await control.database.write(
-        lambda tx: _shown(tx, [agent_service.confirm(tx, person, agent_id, control.clock())], control)
+        lambda tx: _shown(tx, [agent_decision.confirm(tx, person, agent_id, control.clock())], control)
     )
     return found[0]
 

@@ -8,12 +8,12 @@ from typing import Any
 from sqlalchemy import bindparam, delete, func, insert, select, update
 
 from nanny_ops.control.accounts.store import team_store
-from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import users
 from nanny_ops.control.db.tables.thread import messages, runs, threads
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.events.store.event_store import LOG_LOCK
+from nanny_ops.control.orders.store import retention_store
 from nanny_ops.protocol.thread import MessageRole
 
 #: Old threads that one transaction deletes.

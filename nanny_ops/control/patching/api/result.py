@@ -101,7 +101,7 @@ async def keep(
         lambda tx: result.ingest(tx, agent, order.id, metadata, receipt, control.clock(), listed=listed, outputs=sizes)
     )
     if taken.new:
-        lifecycle.count_end(control.counts, taken.operation)
+        lifecycle.count_end(control.counts, taken.order)
         await asyncio.to_thread(outputs.settle, order.id)
     if not taken.counts:
         await asyncio.to_thread(outputs.drop, order.id, receipt)

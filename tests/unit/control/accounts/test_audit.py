@@ -11,9 +11,10 @@ from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.sessions import as_person
 from nanny_ops.control.accounts.store import audit_store, team_store
 from nanny_ops.control.accounts.store.audit_store import Filter
-from nanny_ops.control.agents import agent_service, enrollment
+from nanny_ops.control.agents import enrollment
 from nanny_ops.control.db.audit_actor import Caller
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Forbidden, LoginFailed
@@ -56,8 +57,8 @@ def test_the_life_of_an_agent(database: Database, now: datetime) -> None:
     token_id = rows(database)[1].object
     database.write_now(lambda tx: tokens.revoke(tx, who, token_id, tokens.FLEET, now))
     database.write_now(lambda tx: tokens.revoke(tx, who, token_id, tokens.FLEET, now))
-    database.write_now(lambda tx: agent_service.revoke(tx, who, agent_id, now))
-    database.write_now(lambda tx: agent_service.revoke(tx, who, agent_id, now))
+    database.write_now(lambda tx: agent_decision.revoke(tx, who, agent_id, now))
+    database.write_now(lambda tx: agent_decision.revoke(tx, who, agent_id, now))
     assert noted(database) == [
         ("user.add", who.id),
         ("token.add", token_id),

@@ -11,9 +11,9 @@ from nanny_ops.control.accounts.keyring import SESSION_IDLE, SESSION_LIFE, Keyri
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.sessions import MIN_RECHECK_INTERVAL, RECHECK_INTERVAL, Sessions, begin, renew
 from nanny_ops.control.accounts.store import team_store, user_store
-from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet import agent_decision
 from nanny_ops.errors import AgentRevoked, Forbidden, TokenExpired, TokenInvalid
 from nanny_ops.protocol.clock import TICK, micros, now
 
@@ -43,7 +43,7 @@ async def test_a_change_made_by_another_process_counts_within_seconds(database: 
     token, sessions, at = await agent_token(database), Sessions(RING, database), now()
     await sessions.resolve(token, at)
     who = Person("user-1", "a@example.com", "a", True, {team_store.DEFAULT: "admin"})
-    await database.write(lambda tx: agent_service.revoke(tx, who, "agent-1", now()))
+    await database.write(lambda tx: agent_decision.revoke(tx, who, "agent-1", now()))
     assert (await sessions.resolve(token, at))[0].id == "agent-1"
     if notified:
         sessions.recheck()

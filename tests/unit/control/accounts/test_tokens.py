@@ -15,6 +15,7 @@ from nanny_ops.control.agents import agent_service, enrollment
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import teams as team_table
+from nanny_ops.control.fleet import agent_decision
 from nanny_ops.errors import (
     AgentRevoked,
     Conflict,
@@ -99,7 +100,7 @@ def test_a_revoked_machine_does_not_come_back_by_its_old_attempt(database: Datab
     who = person(database, now)
     made = fleet(database, who, now, max_uses=5)
     answer = enrol(database, made.token, now, attempt="a")
-    database.write_now(lambda tx: agent_service.revoke(tx, who, answer.agent_id, now))
+    database.write_now(lambda tx: agent_decision.revoke(tx, who, answer.agent_id, now))
     with pytest.raises(AgentRevoked):
         enrol(database, made.token, now, attempt="a")
 
@@ -205,7 +206,7 @@ async def test_an_agents_token_speaks_for_that_agent_while_it_is_trusted(databas
     assert claims.audience == "agent"
     with pytest.raises(TokenInvalid, match="not an enrolment token"):
         enrol(database, made.token, now)
-    await database.write(lambda tx: agent_service.revoke(tx, who, agent_id, now))
+    await database.write(lambda tx: agent_decision.revoke(tx, who, agent_id, now))
     sessions.forget(agent_id)
     with pytest.raises(AgentRevoked):
         await sessions.resolve(made.token, now)

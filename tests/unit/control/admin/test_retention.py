@@ -10,14 +10,13 @@ from sqlalchemy import insert
 
 from nanny_ops.control.accounts.store import team_store, user_store
 from nanny_ops.control.admin import retention
-from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.agents import enrollment
 from nanny_ops.control.agents.store import enrollment_store
 from nanny_ops.control.db.database import DELETE_BATCH, Database, Tx
 from nanny_ops.control.db.tables.core import events as event_table
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store import order_store, retention_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.patching import kind as patch_kind

@@ -11,6 +11,7 @@ from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store, enrollment_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.agent import UnreadSection
@@ -51,8 +52,8 @@ def test_health_is_judged_by_silence(now: datetime, silence: int | None, judged:
 
 @pytest.mark.rows("G0-AG-02")
 def test_revoking_ends_the_tokens_and_is_done_once(enrolled: Database, now: datetime) -> None:
-    first = enrolled.write_now(lambda tx: agent_service.revoke(tx, OPERATOR, "agent-1", now))
-    again = enrolled.write_now(lambda tx: agent_service.revoke(tx, OPERATOR, "agent-1", now + timedelta(hours=1)))
+    first = enrolled.write_now(lambda tx: agent_decision.revoke(tx, OPERATOR, "agent-1", now))
+    again = enrolled.write_now(lambda tx: agent_decision.revoke(tx, OPERATOR, "agent-1", now + timedelta(hours=1)))
     assert agent_service.status(first, now).status == "revoked"
     assert first.revoked_at == again.revoked_at == micros(now)
     family = enrolled.read_now(lambda tx: enrollment_store.family(tx, "family-1"))
@@ -69,7 +70,7 @@ def test_not_everybody_may_revoke(
 ) -> None:
     who = Person("user-2", "b@example.com", "b", False, {team: role})
     with pytest.raises(refusal):
-        enrolled.write_now(lambda tx: agent_service.revoke(tx, who, "agent-1", now))
+        enrolled.write_now(lambda tx: agent_decision.revoke(tx, who, "agent-1", now))
 
 
 def test_an_agent_sees_itself_only(enrolled: Database) -> None:

@@ -16,6 +16,7 @@ from nanny_ops.control.agents.duplicate import CLONED, COPIED, REPLACED, Replace
 from nanny_ops.control.agents.store import agent_store, enrollment_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.notifications.rule import severity
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.clock import micros, stamp
@@ -90,7 +91,7 @@ def test_operators_are_told_once_per_time(enrolled: Database, now: datetime) -> 
 @pytest.mark.rows("G0-RT-07")
 def test_revoking_ends_it(enrolled: Database, now: datetime) -> None:
     flag(enrolled, COPIED, now)
-    enrolled.write_now(lambda tx: agent_service.revoke(tx, OPERATOR, AGENT, now))
+    enrolled.write_now(lambda tx: agent_decision.revoke(tx, OPERATOR, AGENT, now))
     assert since(enrolled, now) is None
     flag(enrolled, REPLACED, now)
     assert since(enrolled, now) is None
@@ -131,9 +132,9 @@ def test_a_clone_is_notified_and_counts_until_an_operator_confirms(enrolled: Dat
     )
     for person in (replace(OPERATOR, roles={team_store.DEFAULT: "viewer"}), replace(OPERATOR, scopes=["patch"])):
         with pytest.raises(Forbidden):
-            enrolled.write_now(partial(agent_service.confirm, person=person, agent_id=AGENT, now=later))
+            enrolled.write_now(partial(agent_decision.confirm, person=person, agent_id=AGENT, now=later))
     for _ in range(2):
-        enrolled.write_now(lambda tx: agent_service.confirm(tx, OPERATOR, AGENT, later))
+        enrolled.write_now(lambda tx: agent_decision.confirm(tx, OPERATOR, AGENT, later))
     assert enrolled.read_now(lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, AGENT, later)) == ""
     told = [one.payload["record"] for one in enrolled.read_now(lambda tx: event_store.after(tx, 0, 100))[1:]]
     assert [(one["kind"], severity(one)) for one in told] == [

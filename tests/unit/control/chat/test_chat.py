@@ -2,10 +2,10 @@
 
 from datetime import timedelta
 
-from nanny_ops.control.admin.store.retention_store import drop
 from nanny_ops.control.chat import chat
 from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.orders.store.retention_store import drop
 from nanny_ops.protocol.chat import ChatSession
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.chat.site import answer, claim, place

@@ -5,11 +5,10 @@ from datetime import datetime
 from functools import partial
 
 from nanny_ops.control.accounts.store import team_store
-from nanny_ops.control.admin.store import retention_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.documents import corpus, corpus_builtin
 from nanny_ops.control.orders import jobs
-from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store import order_store, retention_store
 from nanny_ops.protocol.clock import EPOCH
 from tests.unit.control.batch_site import TEAM
 

@@ -7,11 +7,10 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.store import team_store
-from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import data_handover, patch_status
+from nanny_ops.control.fleet import agent_decision, data_handover, patch_status
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.store import proxmox_store, task_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
@@ -96,7 +95,7 @@ class Alone(Site):
         return self.database.read_now(lambda tx: task_store.page(tx, TEAM, 100, 0, task_store.TaskFilter()))[0]
 
     def revoke(self, agent_id: str) -> None:
-        self.database.write_now(lambda tx: agent_service.revoke(tx, WHO, agent_id, self.now))
+        self.database.write_now(lambda tx: agent_decision.revoke(tx, WHO, agent_id, self.now))
 
 
 @pytest.fixture

@@ -9,10 +9,9 @@ import pytest
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.admin import retention
-from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import fleet
+from nanny_ops.control.fleet import agent_decision, fleet
 from nanny_ops.control.fleet.fleet import Page
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
@@ -107,7 +106,7 @@ def test_a_node_whose_agent_was_revoked_is_dropped_after_a_month(database: Datab
     site = Seen(database, now, nodes=("pve1",))
     site.add(101, "pve1")
     site.says("pve1", cluster=None)
-    site.database.write_now(lambda tx: agent_service.revoke(tx, WHO, "agent-pve1", site.now))
+    site.database.write_now(lambda tx: agent_decision.revoke(tx, WHO, "agent-pve1", site.now))
     for days, left in ((29, {"g101 None": "unknown"}), (2, {})):
         site.now += timedelta(days=days)
         site.database.write_now(lambda tx: retention.delete_old(tx, Settings(), site.now))

@@ -65,7 +65,7 @@ class Plane:
         """Report a success."""
         metadata = ResultMetadata(operation_id=operation_id, success=True, **said)  # type: ignore[arg-type]
         taken = self.database.write_now(lambda tx: result.ingest(tx, agent, operation_id, metadata, receipt, self.now))
-        return taken.operation
+        return taken.order
 
     def row(self, operation_id: str) -> StoredOrder:
         """Return an operation as it is stored."""

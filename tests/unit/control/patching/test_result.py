@@ -50,7 +50,7 @@ def take(database: Database, now: datetime, told: ResultMetadata = TOLD, receipt
 
 def test_the_same_result_ends_it_once(database: Database, placed: StoredOrder, now: datetime) -> None:
     first, again = take(database, now), take(database, now + timedelta(seconds=9))
-    assert (first.operation.status, first.operation.outcome) == ("completed", "ok")
+    assert (first.order.status, first.order.outcome) == ("completed", "ok")
     assert (first.new, first.counts, again.new, again.counts) == (True, True, False, True)
     assert first.message == again.message
     assert database.read_now(lambda tx: patch_store.changes_of(tx, placed.id)) == TOLD.package_list
@@ -60,17 +60,17 @@ def test_the_same_result_ends_it_once(database: Database, placed: StoredOrder, n
 def test_a_second_result_does_not_count(database: Database, now: datetime) -> None:
     take(database, now)
     second = take(database, now, replace(TOLD, success=False), "b")
-    assert (second.counts, second.new, second.operation.status) == (False, False, "completed")
+    assert (second.counts, second.new, second.order.status) == (False, False, "completed")
 
 
 def test_an_expired_order_gets_its_true_end(database: Database, placed: StoredOrder, now: datetime) -> None:
     late = now + timedelta(days=1)
     database.write_now(lambda tx: lifecycle.sweep(tx, late))
     taken = take(database, late, replace(TOLD, started_at="2026-01-31T02:00:05Z"))
-    assert taken.operation.status == "completed"
-    assert taken.operation.result is not None
-    assert [past["status"] for past in taken.operation.result["history"]] == ["expired"]
-    assert taken.operation.started_at == placed.created_at + 5_000_000
+    assert taken.order.status == "completed"
+    assert taken.order.result is not None
+    assert [past["status"] for past in taken.order.result["history"]] == ["expired"]
+    assert taken.order.started_at == placed.created_at + 5_000_000
 
 
 @pytest.mark.usefixtures("placed")
@@ -80,8 +80,8 @@ def test_odd_words_do_not_cost_the_result(database: Database, now: datetime) -> 
         operation_id="patch-1", success=False, reason="N\0L", started_at="yesterday", package_list=[odd], outcome="\0"
     )
     taken = take(database, now, told)
-    assert (taken.operation.outcome, taken.operation.started_at) == ("script_failed", None)
-    assert "\0" not in taken.operation.reason
+    assert (taken.order.outcome, taken.order.started_at) == ("script_failed", None)
+    assert "\0" not in taken.order.reason
 
 
 @given(

@@ -7,10 +7,10 @@ import pytest
 
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.activity import watch
-from nanny_ops.control.admin.store import retention_store, team_content_store
+from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
-from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store import order_store, retention_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.settings import Settings

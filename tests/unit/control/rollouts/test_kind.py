@@ -1,8 +1,8 @@
 """A rollout is an order like any other."""
 
-from nanny_ops.control.admin.store import retention_store, team_content_store
+from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.orders import order_service
-from nanny_ops.control.orders.store import wakeup_store
+from nanny_ops.control.orders.store import retention_store, wakeup_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.protocol.clock import micros
 from tests.fakes.simulated_fleet import SimulatedFleet

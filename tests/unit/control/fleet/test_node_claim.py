@@ -7,13 +7,12 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.accounts.store import team_store
-from nanny_ops.control.agents import agent_service, node_claim
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import agent_decision, node_claim, proxmox, selection
 from nanny_ops.control.fleet import inventory as fleet_inventory
-from nanny_ops.control.fleet import proxmox, selection
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import micros, stamp
 from nanny_ops.protocol.feature import QUESTIONS
@@ -65,7 +64,7 @@ class Node(Alone):
         return [one for one in self.database.read_now(lambda tx: event_store.after(tx, 0, 1000)) if one.kind == kind]
 
     def confirm(self) -> None:
-        self.database.write_now(lambda tx: agent_service.confirm(tx, WHO, NEW, self.now))
+        self.database.write_now(lambda tx: agent_decision.confirm(tx, WHO, NEW, self.now))
 
 
 @pytest.fixture(params=[True, None], ids=["cluster", "alone"])

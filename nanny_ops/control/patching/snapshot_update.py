@@ -1,0 +1,74 @@
+"""How the report of a patch updates the known snapshots and backups of its guest."""
+
+import uuid
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import snapshot
+from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, PatchOptions
+from nanny_ops.protocol.patch_report import PatchReport, Protection
+
+
+def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
+    """Record the snapshots and backups that an order created and removed; idempotent."""
+    if report is None or order.vmid is None:
+        return
+    scope, target = status_update.place(tx, order)
+    protection = report.protection
+    if protection is not None and protection.name and (protection.ours or protection.kind == "snapshot"):
+        _keep(tx, order, scope, target, protection, now, rolled_back=bool(report.rolled_back))
+    for name in report.removed:
+        known = snapshot_store.named(tx, scope, order.vmid, "snapshot", name)
+        if known is not None and known.state in EXISTING_STATES:
+            snapshot.mark(tx, known, "removed", micros(now), removed_by=order.id, reason="")
+
+
+def _keep(
+    tx: Tx, order: StoredOrder, scope: str, target: str, protection: Protection, now: datetime, *, rolled_back: bool
+) -> None:
+    kind = "backup" if protection.kind == "backup" else "snapshot"
+    name, vmid = plain(protection.name)[:512], order.vmid or 0
+    known = snapshot_store.named(tx, scope, vmid, kind, name)
+    state = "kept" if protection.kind != "none" else "made"
+    state = "removed" if not protection.kept else "rolled_back" if rolled_back else state
+    made_at = snapshot.read_instant(protection.made_at) or (known.made_at if known else None)
+    row = Snapshot(
+        id=known.id if known else f"snapshot-{uuid.uuid4()}",
+        team_id=order.team_id,
+        scope=scope,
+        target=target,
+        vmid=vmid,
+        kind=kind,
+        name=name,
+        storage=plain(protection.storage),
+        agent_id=order.agent_id,
+        operation_id=order.id,
+        upid=plain(protection.upid),
+        state=state,
+        state_at=micros(now),
+        reason=plain(protection.why_not),
+        removed_by=order.id if state == "removed" else None,
+        created_at=known.created_at if known else micros(now),
+        made_at=made_at,
+        seen_at=known.seen_at if known else None,
+        expires_at=_expiry(order, made_at) if kind == "snapshot" and state == "kept" else None,
+    )
+    if known is not None and known.state not in EXISTING_STATES:  # its state is already known
+        row = replace(row, state=known.state, state_at=known.state_at, reason=known.reason, removed_by=known.removed_by)
+    snapshot_store.put(tx, row, known=known is not None)
+
+
+def _expiry(order: StoredOrder, made_at: int | None) -> int | None:
+    """Return when a snapshot expires; None unless its order was successful, since users then decide about it."""
+    if order.outcome not in GOOD or made_at is None:
+        return None
+    hours = order.request_as(PatchOptions).snapshot_max_age_hours
+    return made_at + (SNAPSHOT_HOURS if hours is None else hours) * snapshot.HOUR
