@@ -192,6 +192,6 @@ def test_names_are_looked_up_in_fields_that_the_lists_have(
     rows = page if "items" in page else next(field for field in properties(page).values() if "items" in field)
     listed = properties(rows["items"])
     assert fields.keys() <= listed.keys()
-    assert short_id.NAMED[place].query in {"", *(parameter["name"] for parameter in listing["parameters"])}
+    assert short_id.NAMED[place].query in {"", *(parameter["name"] for parameter in listing.get("parameters", ()))}
     client = Mock(rows=Mock(return_value=[{"id" if "id" in listed else "key_id": "found", **fields}]))
     assert [short_id._find_named(client, [place], text) for text in (name, "other")] == ["found", ""]
