@@ -1,7 +1,6 @@
 """The assistant's tools over 1,000 guests on 20 nodes, each with 40 known packages and a week of usage."""
 
 import argparse
-import gc
 import random
 import statistics
 import sys
@@ -177,9 +176,6 @@ def main() -> int:
             if not any(word in name for word in UNRELATED)
         }
         works["triage"] = lambda tx: triage.plan_calls(FleetView(tx, PERSON, settings, at), RunState(question=QUESTION))
-        gc.collect()  # the collector's settings of ``nanny-ops serve``
-        gc.freeze()
-        gc.set_threshold(20_000)
         figures = [
             figure
             for name, work in works.items()

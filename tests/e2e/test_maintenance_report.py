@@ -4,12 +4,12 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from tests.support.lab_fixtures import need_real_containers
 
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from tests.e2e.maintenance_site import SCRIPT, MaintenanceSite, add_ha_and_ceph, guests_of
 from tests.e2e.site import LONG_PAUSE, Post, until
+from tests.support.containers import need_real_containers
 
 HOURLY = {"NANNY_AGENT_PROXMOX_INTERVAL": "3600"}
 

@@ -4,7 +4,7 @@ import contextlib
 import shutil
 from collections.abc import Iterator
 
-from playwright.sync_api import Browser, expect, sync_playwright
+from playwright.sync_api import Browser, ViewportSize, expect, sync_playwright
 
 from nanny_ops.errors import MachineError
 
@@ -15,6 +15,7 @@ FLAGS = ("--disable-gpu", "--disable-quic")
 MISSING = "Chromium is not on PATH; ./run setup installs it."
 #: Milliseconds to wait for a condition.
 PATIENCE = 60_000
+WIDE: ViewportSize = {"width": 1440, "height": 900}
 expect.set_options(timeout=PATIENCE)
 
 

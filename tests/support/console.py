@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page
 
+from tests.support.browser import WIDE
 from tests.support.routers import CONSOLE_ROUTES
 from tests.support.tiers import is_full
 
