@@ -181,7 +181,7 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
             "name": item.name,
             "state": item.state,
             "start": item.next and item.next.start,
-            "reason": " ".join(item.warnings),
+            "reason": " ".join(item.warnings or ()),
         }
         for item in schedules
     ]

@@ -107,3 +107,11 @@ def test_an_estimate_reads_guests_and_their_patch_status_once(site: Site) -> Non
 
 def test_the_summary_has_the_forecast(known: Site) -> None:
     assert "The privileges of jobs on pve1 are unknown." in known.call("patch_estimate", packages=["openssl"]).summary
+
+
+async def test_a_schedule_that_is_not_active_has_no_forecast(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    site.approve((await site.ask(QUESTION)).results.actions.steps[1])
+    page = schedule_view.page
+    monkeypatch.setattr(schedule_view, "page", lambda *args: ([replace(page(*args)[0][0], state="paused")], 1))
+    row = site.call("schedule_overview").rows[0]
+    assert (row["state"], row["reason"]) == ("paused", "")
