@@ -38,14 +38,9 @@ ENOUGH_FOR = {
     "control": ["control", "protocol", "errors"],
     "lab": ["lab"],
     "client": ["client", "protocol", "errors"],
-    "cli": ["client"]
-    + [
-        f"cli/{name}.py"
-        for name in (
-            *("operator", "patch", "agent", "script", "signing_key"),
-            *("offline_key", "login", "table", "layout", "watch", "text_input"),
-            *("launch", "missing_extra", "fast_types", "completion", "shell"),
-        )
+    "cli": [
+        *("client", "cli/launch.py", "cli/missing_extra.py", "cli/terminal", "cli/operator/main.py"),
+        *(f"cli/operator/{name}" for name in ("agents", "patching", "scripts", "support", "accounts/login.py")),
     ],
 }
 
