@@ -37,7 +37,7 @@ def _probe(probe: Probe) -> str:
     ]
     rules = "".join(_rule(rule) for rule in load_rules() if rule.probe == probe.name)
     targets = f" Targets: {', '.join(probe.targets)}." if len(probe.targets) < 3 else ""
-    return f"\n## {probe.name}\n\n{cell(probe.record.__doc__)}{targets}\n\n{' '.join(kinds)}\n\n{rules}"
+    return f"\n## {probe.name}\n\n{cell(probe.record.__doc__ or '')}{targets}\n\n{' '.join(kinds)}\n\n{rules}"
 
 
 def render() -> str:

@@ -12,11 +12,13 @@ from structlog.testing import capture_logs
 
 from nanny_ops.control import legacy
 from nanny_ops.control.db.database import Database, sqlite_url
+from nanny_ops.control.windows import window_service
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support.operator_client import EMAIL, PASSWORD
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.postgres_store import TEMPLATE, PostgresStore, address, create
 from tests.unit.control.rollouts.site import build
+from tests.unit.control.schedules.site import ScheduledFleet, window_request
 from tests.unit.control.sqlite_store import migrate, with_store
 
 
@@ -85,3 +87,12 @@ def console(fleet: TestClient, plain_log: None) -> TestClient:
     signed_in = client.post("/console/sign-in", data={"email": EMAIL, "password": PASSWORD}, follow_redirects=False)
     assert signed_in.status_code == 303
     return client
+
+
+@pytest.fixture
+def night(database: Database, now: datetime) -> ScheduledFleet:
+    """Return a fleet with the window ``night``, which opens in an hour."""
+    fleet = ScheduledFleet(database, now)
+    fleet.add_cluster("lab", ["pve1"], {"web1": "web", "web2": "web", "db1": "db;service-db"})
+    fleet.call(window_service.create, window_request())
+    return fleet

@@ -7,11 +7,9 @@ from nanny_ops.control.notifications import message
 from nanny_ops.protocol.notification import Notification
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.notifications.conftest import Site
-from tests.unit.control.schedules.site import DAY, ScheduledFleet, night
+from tests.unit.control.schedules.site import DAY, ScheduledFleet
 from tests.unit.control.schedules.test_offline_schedule import issue
 from tests.unit.control.sqlite_store import NOW
-
-__all__ = ["night"]
 
 
 def test_each_window_has_one_digest_of_its_own_orders(site: Site, night: ScheduledFleet) -> None:

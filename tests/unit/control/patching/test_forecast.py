@@ -19,9 +19,8 @@ from nanny_ops.protocol.feature import ANNOUNCED, BACKUP_FALLBACK
 from nanny_ops.protocol.policy import JOB_PRIVILEGES, JobToken, PolicyReport
 from nanny_ops.protocol.rollout import PlannedTarget
 from tests.fakes.simulated_fleet import PERSON, TEAM, request
-from tests.unit.control.schedules.site import ScheduledFleet, night
+from tests.unit.control.schedules.site import ScheduledFleet
 
-__all__ = ["night"]
 PREFER = {"mode": "apply", "protect": "prefer-snapshot"}
 INSTEAD = PREFER | {"backup_storage": "nas"}
 ROOT = {"rootfs": "pool:subvol-100-disk-0"}

@@ -22,9 +22,8 @@ from nanny_ops.protocol.recovery import KnownOrders, RecoveredOrder
 from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.fakes.simulated_fleet import Job
 from tests.unit.control import batch_site
-from tests.unit.control.schedules.site import ScheduledFleet, night
+from tests.unit.control.schedules.site import ScheduledFleet
 
-__all__ = ["night"]
 AGENT = HostAgent("a1", batch_site.TEAM, "pve1")
 COMMON = {"id": "lost-1", "agent_id": "a1", "status": "pending", "timeout_seconds": 600}
 GUEST = {"lxc_id": "lxc-100", "vmid": "100", "target": "lxc:100"}

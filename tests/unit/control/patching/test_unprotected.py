@@ -11,9 +11,8 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.patch_report import Protection
 from tests.fakes.receiver import serve_hook
 from tests.unit.control.notifications.conftest import Site
-from tests.unit.control.schedules.site import DAY, ScheduledFleet, night
+from tests.unit.control.schedules.site import DAY, ScheduledFleet
 
-__all__ = ["night"]
 PREFER = {"mode": "apply", "protect": "prefer-snapshot"}
 BARE = Protection(why_not="Bind mounts prevent it: mp0.")
 

@@ -1,4 +1,4 @@
-"""Three nodes with six containers in virtual time: ``from ... import sim``."""
+"""Three nodes with six containers in virtual time."""
 
 from datetime import datetime
 

@@ -11,9 +11,7 @@ from nanny_ops.protocol.patch import ResultMetadata
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
 from tests.unit.control.rollouts.site import ONE_BY_ONE
-from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 
 
 def test_it_goes_last_and_is_patched_after_its_backup(sim: SimulatedFleet) -> None:

@@ -6,10 +6,9 @@ from functools import partial
 from typing import Any
 
 import msgspec
-import pytest
 from sqlalchemy import func, select
 
-from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.db.tables.schedule import INDEFINITELY, schedules
 from nanny_ops.control.schedules import conflict, schedule_service
@@ -20,7 +19,7 @@ from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 HOUR, DAY = 3600, 86_400
 
@@ -87,12 +86,3 @@ class ScheduledFleet(SimulatedFleet):
         query = select(events.c.kind).where(events.c.kind.like(f"{noun}.%")).order_by(events.c.seq)
         kinds = self.database.read_now(lambda tx: tx.connection.execute(query).scalars().all())
         return [kind.partition(".")[2] for kind in kinds]
-
-
-@pytest.fixture
-def night(database: Database, now: datetime) -> ScheduledFleet:
-    """Return a fleet with the window ``night``, which opens in an hour."""
-    fleet = ScheduledFleet(database, now)
-    fleet.add_cluster("lab", ["pve1"], {"web1": "web", "web2": "web", "db1": "db;service-db"})
-    fleet.call(window_service.create, window_request())
-    return fleet

@@ -3,9 +3,7 @@
 import icalendar
 
 from nanny_ops.control.schedules import calendar, schedule_service
-from tests.unit.control.schedules.site import DAY, ScheduledFleet, night
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import DAY, ScheduledFleet
 
 
 def test_past_and_future_in_month_and_feed(night: ScheduledFleet) -> None:

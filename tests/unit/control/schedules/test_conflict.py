@@ -8,9 +8,7 @@ from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from tests.unit.control.batch_site import PERSON
-from tests.unit.control.schedules.site import ScheduledFleet, night, schedule_request, window_request
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import ScheduledFleet, schedule_request, window_request
 
 
 @pytest.mark.parametrize(

@@ -14,9 +14,7 @@ from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.offline_schedule import OfflineStart
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.schedules.site import HOUR, ScheduledFleet, night
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import HOUR, ScheduledFleet
 
 AGENT = HostAgent("pve1", TEAM, "pve1")
 START = OfflineStart(claim="c", started_at="2026-01-31T03:00:10Z")

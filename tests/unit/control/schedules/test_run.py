@@ -8,9 +8,7 @@ import pytest
 from nanny_ops.control.admin import retention
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.settings import Settings
-from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 
 pytestmark = pytest.mark.rows("F12")
 

@@ -9,9 +9,7 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.schedule import ScheduleRunRequest
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night, schedule_request
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, schedule_request
 
 
 def test_a_pause_ends_by_itself(night: ScheduledFleet) -> None:

@@ -4,9 +4,7 @@ from datetime import timedelta
 
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import span as schedule_span
-from tests.unit.control.schedules.site import ScheduledFleet, night
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import ScheduledFleet
 
 
 def test_it_is_open_from_the_tick_until_a_blackout_is_saved(night: ScheduledFleet) -> None:

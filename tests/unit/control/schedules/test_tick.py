@@ -8,9 +8,7 @@ from structlog.testing import capture_logs
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.schedules.store import schedule_store
-from tests.unit.control.schedules.site import ScheduledFleet, night
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import ScheduledFleet
 
 
 async def test_two_control_planes_open_each_window_once(night: ScheduledFleet, now: datetime) -> None:

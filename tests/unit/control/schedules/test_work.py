@@ -8,9 +8,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.schedule import ScheduleRunRequest
-from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, night, schedule_request
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, schedule_request
 
 
 def test_a_halted_rollout_blocks_later_windows(night: ScheduledFleet) -> None:

@@ -20,10 +20,9 @@ from nanny_ops.control.windows import calendar_url, window_service
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.protocol.clock import EPOCH, micros
 from tests.unit.control.batch_site import PERSON
-from tests.unit.control.schedules.site import ScheduledFleet, night, window_request
+from tests.unit.control.schedules.site import ScheduledFleet, window_request
 from tests.unit.control.windows.test_ical_reader import calendar
 
-__all__ = ["night"]
 HOLIDAY = calendar("DTSTART;VALUE=DATE:20260201|DTEND;VALUE=DATE:20260201")
 
 

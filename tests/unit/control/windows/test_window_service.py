@@ -10,9 +10,7 @@ from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from tests.unit.control.batch_site import PERSON, TEAM
-from tests.unit.control.schedules.site import ScheduledFleet, night, window_request
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import ScheduledFleet, window_request
 
 
 @pytest.mark.parametrize("name", ["a/b", "..", "night ", "a\0", "a\nb"])

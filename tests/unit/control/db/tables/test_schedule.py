@@ -9,9 +9,7 @@ from sqlalchemy.exc import IntegrityError
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.protocol.clock import EPOCH, TICK
-from tests.unit.control.schedules.site import ScheduledFleet, night
-
-__all__ = ["night"]
+from tests.unit.control.schedules.site import ScheduledFleet
 
 
 def test_an_occurrence_has_one_run(night: ScheduledFleet) -> None:
