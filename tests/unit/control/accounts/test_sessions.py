@@ -64,12 +64,13 @@ async def test_an_agent_that_reports_every_half_minute_is_looked_up_once(databas
 
 
 async def test_a_remembered_token_still_expires(database: Database) -> None:
-    issued = now() - timedelta(seconds=3598)
+    start = now()
+    issued = start - timedelta(seconds=3598)
     await agent_token(database)
     token, sessions = RING.access_token("agent-1", "agent", issued), Sessions(RING, database)
-    await sessions.resolve(token, now())
+    await sessions.resolve(token, start)
     with pytest.raises(TokenExpired):
-        await sessions.resolve(token, now() + timedelta(seconds=3))
+        await sessions.resolve(token, start + timedelta(seconds=3))
 
 
 async def test_people_who_signed_out_or_were_disabled_are_refused(database: Database, now: datetime) -> None:
