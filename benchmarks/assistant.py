@@ -19,7 +19,7 @@ from nanny_ops.control.assistant.run_state import Memory, RunState
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.assistant import Evidence
 from tests.unit.control.assistant.site import Site
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 CHANGES = ("patch_targets", "scan_targets", "reboot_targets")
 #: The share of messages, in percent, that may get an answer to another question.

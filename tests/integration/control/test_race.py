@@ -30,8 +30,9 @@ from nanny_ops.protocol.operation import Ack, Outcome, Status
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
-from tests.unit.control.conftest import NOW, emptied
+from tests.unit.control.conftest import emptied
 from tests.unit.control.orders.test_lifecycle import order
+from tests.unit.control.sqlite_store import NOW
 
 pytestmark = [pytest.mark.postgres, pytest.mark.rows("R5")]
 T = TypeVar("T")

@@ -11,7 +11,7 @@ import pytest
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.settings import Settings
 from tests.unit.control.assistant.site import Site
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 
 @pytest.fixture

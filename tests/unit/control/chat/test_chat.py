@@ -9,7 +9,7 @@ from nanny_ops.control.orders.store.retention_store import drop
 from nanny_ops.protocol.chat import ChatSession
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.chat.site import answer, claim, place
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 
 def replayed(database: Database, seconds: int, last_seen: int | None = None) -> tuple[set[str], bool]:

@@ -13,7 +13,7 @@ from nanny_ops.errors import Forbidden, RunFailed
 from nanny_ops.protocol.clock import EPOCH
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.chat.site import add_person, claim, place
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 
 def test_a_run_has_no_more_rights_than_its_request_and_its_owner(database: Database) -> None:

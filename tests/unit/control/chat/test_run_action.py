@@ -12,7 +12,7 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.assistant import Action, ActionOutcome
 from nanny_ops.protocol.run import Decision, DecisionAnswer
 from tests.unit.control.chat.site import answer, place
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 PLAN = [Action(step_id=name, kind="reboot", target=name, preview="", arguments={"vmid": 1}) for name in ("A1", "A2")]
 

@@ -16,7 +16,7 @@ from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.thread import ThreadRequest
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.chat.site import SETTINGS, add_person, answer, place
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 
 def test_a_reader_needs_every_team_of_a_thread_that_still_exists(database: Database) -> None:

@@ -8,7 +8,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders.store import job_store
 from nanny_ops.errors import Conflict
 from tests.unit.control.chat.site import SETTINGS, place
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 
 def test_turns_keep_their_order_when_the_clock_is_set_back(database: Database) -> None:

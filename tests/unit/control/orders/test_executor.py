@@ -15,7 +15,7 @@ from nanny_ops.control.orders.executor import LEASE, STARTS, Executor, JobHandle
 from nanny_ops.control.orders.store import job_store, order_store
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from tests.unit.control.chat.site import SETTINGS, place
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 Make = Callable[[], Executor]
 RUNNING: list[str] = []

@@ -8,7 +8,7 @@ from nanny_ops.control.orders import jobs
 from nanny_ops.control.orders.store import job_store
 from nanny_ops.errors import Fenced
 from tests.unit.control.chat.site import SETTINGS, claim, place
-from tests.unit.control.conftest import NOW
+from tests.unit.control.sqlite_store import NOW
 
 
 def test_one_of_two_claims_wins(database: Database) -> None:

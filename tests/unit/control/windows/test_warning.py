@@ -12,8 +12,8 @@ from nanny_ops.control.windows.store import START, Calendar
 from nanny_ops.control.windows.warning import find
 from nanny_ops.protocol.clock import micros
 from tests.support.tree import ROOT
-from tests.unit.control.conftest import NOW
 from tests.unit.control.schedules.site import HOUR, checked, starts, window_request
+from tests.unit.control.sqlite_store import NOW
 
 
 def warnings(rule: str, **more: Any) -> list[str]:
