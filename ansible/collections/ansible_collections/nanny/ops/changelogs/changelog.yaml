@@ -129,3 +129,15 @@ releases:
       name: window_info
       namespace: ''
     release_date: '2026-12-24'
+  0.3.0:
+    changes:
+      minor_changes:
+      - operation, rollout - warn if a target was patched without the protection that
+        was asked for.
+      - package_exception, patch - packages can be named by patterns.
+      - schedule - new option ``allow_quorum_loss``, and warnings about what will not
+        work.
+      - window - ``cron`` takes the schedules of Proxmox VE, and doubtful rules get
+        a warning.
+      release_summary: Warnings about what will not work, and patterns for holds.
+    release_date: '2026-12-27'

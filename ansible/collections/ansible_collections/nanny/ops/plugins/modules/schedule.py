@@ -64,6 +64,7 @@ options:
       allow_quorum_loss:
         description: Reboot one of two nodes, although the other has no quorum meanwhile. Refused with HA.
         type: bool
+        version_added: 0.3.0
       ignore_services:
         description: Let members of a service be down together.
         type: bool
