@@ -86,7 +86,7 @@ def require_support(agent: Agent, options: PatchOptions, target: str) -> None:
 def script_arguments(spec: Mapping[str, Any]) -> list[str]:
     """Return the arguments of a patch script, beside the mode."""
     found = msgspec.convert(spec, PatchSpec)
-    record = PatchRecord(id="", agent_id="", script_id="", script_url="", **found.shown())
+    record = PatchRecord(id="", agent_id="", script_id="", script_url="", **{**found.shown(), "mode": "apply"})
     return script_argv(record, shlex.split(found.script_args))
 
 
