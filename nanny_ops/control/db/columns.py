@@ -16,7 +16,6 @@ from sqlalchemy import (
     text,
 )
 from sqlalchemy.dialects import postgresql, sqlite
-from sqlalchemy.dialects.sqlite import Insert
 
 from nanny_ops.protocol.clock import from_micros, micros
 
@@ -93,6 +92,6 @@ def partial_index(name: str, *columns: str, where: str) -> Index:
     return Index(name, *columns, sqlite_where=text(where))
 
 
-def upsert(table: Table, dialect: str) -> Insert:
+def upsert(table: Table, dialect: str) -> sqlite.Insert | postgresql.Insert:
     """Return an INSERT with the ON CONFLICT clauses of a dialect, which are the same for both."""
     return sqlite.insert(table) if dialect == "sqlite" else postgresql.insert(table)
