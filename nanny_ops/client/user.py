@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
+from nanny_ops.client.response import decode_list
 from nanny_ops.errors import NotFound
 
 if TYPE_CHECKING:
@@ -69,4 +70,4 @@ class UserCalls(Calls):
     def end_left_behind(self, user_id: str) -> list[wire.LeftBehind]:
         """Revoke the tokens and pause the schedules that an account has left behind. Raises Forbidden."""
         answer = self._send("POST", f"/api/users/{segment(user_id)}/end-left-behind", repeatable=True)
-        return self._record(list[wire.LeftBehind], self._json(answer))
+        return [self._record(wire.LeftBehind, row) for row in decode_list(answer)]
