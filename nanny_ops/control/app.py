@@ -4,7 +4,7 @@ import asyncio
 import logging
 import sys
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import datetime
 from pathlib import Path
 
@@ -108,13 +108,9 @@ def _make_investigator(
     return Investigator(database, settings, counts, Planner(settings, advisor, clock), approvals, clock)
 
 
-def create_app(settings: Settings) -> FastAPI:
-    """Return the control plane as an ASGI app. Raises SettingsError."""
-    from nanny_ops.control import routes  # takes seconds, which commands that only open the database do without
-
-    prefix = sub_path.prefix_of(settings)
-    sub_path.check(prefix, [VERSION_PREFIX, "/openapi.json", *routes.PATHS])
-    state = make_state(settings)
+def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextManager[None]]:
+    """Return what starts and stops the work in the background."""
+    settings = state.settings
     runner = PlaybookRunner(state.database, state.folders, state.catalogue, settings, state.bus, counts=state.counts)
     notifier = Notifier(state.database, state.bus, lambda: state.clock())
     driver = Driver(state.database, state.bus, state.counts, lambda: state.clock())
@@ -150,11 +146,21 @@ def create_app(settings: Settings) -> FastAPI:
             await state.streams.stop()
             await asyncio.to_thread(state.database.close)
 
+    return lifespan
+
+
+def create_app(settings: Settings) -> FastAPI:
+    """Return the control plane as an ASGI app. Raises SettingsError."""
+    from nanny_ops.control import routes  # takes seconds, which commands that only open the database do without
+
+    prefix = sub_path.prefix_of(settings)
+    sub_path.check(prefix, [VERSION_PREFIX, "/openapi.json", *routes.PATHS])
+    state = make_state(settings)
     app = FastAPI(
         title="nanny-ops",
         version=__version__,
         summary="Patch Proxmox VE clusters safely, and diagnose faults in guests.",
-        lifespan=lifespan,
+        lifespan=_make_lifespan(state),
         redirect_slashes=False,
         docs_url=None,  # the built-in pages load scripts from foreign hosts, which no node's admin should run
         redoc_url=None,
