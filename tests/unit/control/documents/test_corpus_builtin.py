@@ -55,7 +55,7 @@ async def test_an_incident_follows_its_investigation(database: Database, now: da
     for creator in ("schedule", "user-1"):
         order = jobs.build("investigation", TEAM, creator, {"issue": f"Asked\nby {creator}"}, now)
         order = replace(order, status="completed", result={"diagnosis": diagnosis})
-        await database.write(partial(order_store.add, operation=order))
+        await database.write(partial(order_store.add, order=order))
     assert await found(database, now, "incidents", "spool") == ["Asked by user-1"]
     await database.write(lambda tx: team_store.add(tx, "team-b", "b", EPOCH))
     await database.write(lambda tx: order_store.change(tx, order.id, team_id="team-b"))

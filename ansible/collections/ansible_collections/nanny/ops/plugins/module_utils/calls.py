@@ -200,7 +200,8 @@ CALLS = {
     "remove schedule": Call("DELETE", "/api/schedules/{schedule_id}", (), (), ()),
     "rollouts": _list("/api/rollouts", "name", "state", "schedule_id", reads=("id", "name", "team_id")),
     "rollout": _get(
-        "/api/rollouts/{rollout_id}", reads=("state", "outcome", "reason", "request", "actions", "approvals")
+        "/api/rollouts/{rollout_id}",
+        reads=("state", "outcome", "reason", "request", "actions", "approvals", "unprotected"),
     ),
     "rollout plan": _get("/api/rollouts/{rollout_id}/plan"),
     "rollout targets": _list("/api/rollouts/{rollout_id}/targets"),
