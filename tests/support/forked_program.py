@@ -27,7 +27,8 @@ BIN = Path(sys.executable).parent
 #: The programs, and what they import only when they need it.
 PRELOADED = (
     *("nanny_ops.cli.operator.main", "nanny_ops.cli.operator.server.serve", "nanny_ops.cli.node.main"),
-    *("nanny_ops.control.app", "uvloop", "uvicorn.protocols.http.httptools_impl", "httpcore"),
+    *("nanny_ops.control.app", "nanny_ops.control.routes"),
+    *("uvloop", "uvicorn.protocols.http.httptools_impl", "httpcore"),
     *("sqlalchemy.dialects.sqlite", "sqlalchemy.dialects.postgresql", "psycopg"),
 )
 _CONTEXT = multiprocessing.get_context("forkserver")

@@ -36,7 +36,7 @@ STRANGER = "stranger"
 #: Seconds until it is ready: three on a quiet core, many more where others keep all cores busy.
 START = 60
 STOP = 30
-#: Seconds for an answer; the first of a section loads its routes.
+#: Seconds for an answer on a busy machine.
 ANSWER = 60
 #: For clients of plain HTTP: by default httpx loads all public authorities for each client, which takes 40 ms.
 NO_AUTHORITIES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

@@ -281,8 +281,9 @@ def test_runs_outlive_the_control_plane_and_a_lost_one_is_unknown(
 
 def test_a_vault_file_that_cannot_be_read_is_told_before_anything_runs(site: Server, boss: httpx.Client) -> None:
     vault = Path(site.env["NANNY_PLAYBOOK_VAULT_PASSWORD_FILE"])
-    vault.unlink()
+    aside = vault.rename(vault.with_name("aside"))
     answer = boss.post("/api/playbook-runs", json={"playbook": "facts", "check": True})
+    aside.rename(vault)
     assert answer.status_code == 503
     assert "playbook_vault_password_file" in answer.json()["error"]["message"]
 

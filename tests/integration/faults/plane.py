@@ -120,7 +120,8 @@ class Plane:
         self.home, self.app, self.life.dead = left, None, True
         for break_off in list(self._broken):
             break_off()
-        tasks = [*self._tasks, *self._state.streams._tasks]
+        streams = self._state.streams
+        tasks = [*self._tasks, streams._follower._task, streams._beating]
         self._tasks = set()
         for task in tasks:
             task.cancel()
