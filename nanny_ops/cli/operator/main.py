@@ -11,7 +11,7 @@ import typer
 from nanny_ops import __version__
 from nanny_ops.cli import missing_extra
 from nanny_ops.cli.operator.support import completion, shell
-from nanny_ops.cli.operator.support.command_group import NounGroup
+from nanny_ops.cli.operator.support.command_group import HELP_ALL, NounGroup
 from nanny_ops.cli.operator.support.option_name import with_option_names
 from nanny_ops.cli.terminal.exit_code import OPERATOR, exit_code
 from nanny_ops.errors import LoginFailed, NannyError, SettingsError, Unauthorized, Unreachable
@@ -32,7 +32,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         ),
     },
     "Patching": {
-        "pending": ("nanny_ops.cli.operator.fleet.pending", "Pending updates and restarts."),
+        "updates": ("nanny_ops.cli.operator.fleet.updates", "Pending updates and restarts."),
         "patch": ("nanny_ops.cli.operator.patching.patch", "Patch hosts and guests."),
         "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
         "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),
@@ -64,7 +64,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     },
     "Agents": {
         "agent": ("nanny_ops.cli.operator.agents.agent", "Approve, list, update and revoke agents."),
-        "update": ("nanny_ops.cli.operator.agents.update", "Updates of agents."),
+        "agent-update": ("nanny_ops.cli.operator.agents.update", "Updates of agents."),
         "release": ("nanny_ops.cli.operator.agents.release", "Releases of the agent."),
         "enrollment-token": ("nanny_ops.cli.operator.accounts.token:fleet", "Tokens that enrol machines."),
     },
@@ -85,10 +85,27 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     },
 }
 NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for name, held in group.items()}
-#: Groups of which the help lists only the names, so that it fits a screen.
-BRIEF = frozenset({"Access", "Server"})
-#: Command names of earlier releases.
-ALIASES = {"exception": "hold", "upkeep": "pending"}
+#: What ``--help`` shows, as it is typed: about twelve everyday commands. All others are in ``--help-all``.
+EVERYDAY: dict[str, dict[str, str]] = {
+    "Look": {
+        "updates": "Pending updates of hosts and guests.",
+        "guest list": "Containers and virtual machines.",
+        "order list": "What was done, and how it ended.",
+    },
+    "Patch": {
+        "schedule add": "Patch every week, at night.",
+        "hold add PACKAGE": "Keep a package at its version.",
+    },
+    "Diagnose": {
+        "investigate GUEST TEXT": "Find the cause of a problem.",
+        "ask TEXT": "Ask a question about the fleet.",
+    },
+    "Set up": {
+        "login": "Sign in to a control plane.",
+    },
+}
+#: Command names of earlier releases; they work, and no help shows them.
+ALIASES = {"exception": "hold", "pending": "updates", "upkeep": "updates", "update": "agent-update"}
 INSTALL, SHOW = "--install-completion", "--show-completion"
 #: Options that the help explains, with their metavariables; the names of the others are self-explanatory.
 MAIN = {"--team": " NAME", "--ca-file": " FILE"}
@@ -130,15 +147,16 @@ class Nouns(NounGroup):
         return command
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        """Write everything on one screen of 40 lines, without loading the commands."""
+        """Write the everyday commands on one screen, or all commands and options; none of them is loaded."""
         self.format_usage(ctx, formatter)
         self.format_help_text(ctx, formatter)
-        for title, group in GROUPS.items():
-            if title in BRIEF:
-                formatter.write(f"{title + ':':<10}{', '.join(group)}\n")
-                continue
-            for heading, (name, (_, about)) in zip([f"{title}:", *[""] * len(group)], group.items(), strict=False):
-                formatter.write(f"{heading:<10}{name:<18}{about}\n")
+        formatter.write_paragraph()
+        if not ctx.meta.get(HELP_ALL):
+            _write_groups(EVERYDAY, formatter)
+            formatter.write(f"\n'nanny-ops {HELP_ALL}' lists all commands, and '--help' after one explains it.\n")
+            return
+        about = {title: {name: text for name, (_, text) in group.items()} for title, group in GROUPS.items()}
+        _write_groups(about, formatter)
         formatter.write_paragraph()
         shown = {name: option for option in self.get_params(ctx) for name in option.opts if name in MAIN}
         formatter.write("".join(f"{name + MAIN[name]:<28}{option.help}\n" for name, option in shown.items()))
@@ -159,6 +177,13 @@ class Nouns(NounGroup):
         return super().parse_args(ctx, args)
 
 
+def _write_groups(groups: dict[str, dict[str, str]], formatter: Any) -> None:
+    width = max(len(name) for group in groups.values() for name in group) + 2
+    for title, group in groups.items():
+        for place, (name, about) in enumerate(group.items()):
+            formatter.write(f"{'' if place else title + ':':<10}{name:<{width}}{about}\n")
+
+
 app = typer.Typer(
     cls=Nouns, no_args_is_help=True, add_completion=False, pretty_exceptions_enable=False, rich_markup_mode=None
 )
@@ -166,6 +191,8 @@ app = typer.Typer(
 
 @app.callback(invoke_without_command=True)
 def version(
+    ctx: typer.Context,
+    everything: bool = typer.Option(False, HELP_ALL, help="List all commands and exit."),
     show: bool = typer.Option(False, "--version", help="Show the version and exit."),
     team: str = typer.Option("", "--team", help="Only this team; by default NANNY_TEAM."),
     ca_file: str = typer.Option("", "--ca-file", help="CA of the control plane, in PEM; or NANNY_CA_FILE."),
@@ -177,6 +204,10 @@ def version(
         os.environ["NANNY_TEAM"] = team  # where every command reads it
     if ca_file:
         os.environ["NANNY_CA_FILE"] = ca_file
+    if everything:
+        ctx.meta[HELP_ALL] = True
+        typer.echo(ctx.get_help())
+        raise typer.Exit
     if show:
         typer.echo(__version__)
         raise typer.Exit

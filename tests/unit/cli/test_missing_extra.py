@@ -82,12 +82,11 @@ def run_code(without: str, code: str, *arguments: str) -> "subprocess.CompletedP
     return subprocess.run(argv, capture_output=True, text=True, env=env, check=False)
 
 
-def test_the_help_lists_all_commands() -> None:
-    done = run(CLI, "operator", "--help")
+def test_the_whole_help_lists_all_commands() -> None:
+    done = run(CLI, "operator", "--help-all")
     assert done.returncode == 0, done.stderr
     rows = re.findall(r"^(?:\w+:)? +([a-z][a-z-]*(?:, [a-z-]+)*)(?:  |$)", done.stdout, re.MULTILINE)
     assert ", ".join(rows).split(", ") == list(NOUNS)
-    assert len(done.stdout.splitlines()) <= 40, "it fits a screen"
 
 
 def test_a_command_works_or_names_its_extra() -> None:

@@ -1,4 +1,4 @@
-"""``nanny-ops update``: the status of agents' updates; ``nanny-ops agent update`` orders them."""
+"""``nanny-ops agent-update``: the status of agents' updates; ``nanny-ops agent update`` orders them."""
 
 from collections.abc import Iterable
 from dataclasses import asdict

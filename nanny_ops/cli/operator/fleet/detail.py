@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from nanny_ops.cli.operator.fleet.pending import waiting
+from nanny_ops.cli.operator.fleet.updates import waiting
 from nanny_ops.cli.terminal.table import Column, age, is_wide, is_window, show, show_one
 from nanny_ops.cli.terminal.value_format import label
 from nanny_ops.protocol.units import percent, release, share, size

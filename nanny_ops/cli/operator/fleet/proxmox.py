@@ -8,7 +8,7 @@ from typing import Annotated, Any, get_args
 import typer
 
 from nanny_ops.cli.operator.fleet.detail import show_detail
-from nanny_ops.cli.operator.fleet.pending import waiting
+from nanny_ops.cli.operator.fleet.updates import waiting
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect

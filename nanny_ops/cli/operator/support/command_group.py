@@ -37,8 +37,8 @@ PLURALS = {
     "nanny-ops supply list": "supply options",
     "nanny-ops task list": "failed tasks",
     "nanny-ops team members": "members",
-    "nanny-ops pending list": "hosts or guests",
-    "nanny-ops upkeep list": "hosts or guests",
+    **{f"nanny-ops {noun} list": "hosts or guests" for noun in ("updates", "pending", "upkeep")},
+    "nanny-ops exception list": "holds",
 }
 
 
@@ -74,6 +74,19 @@ class NounGroup(TyperGroup):
         self.format_help_text(ctx, formatter)
         self.format_commands(ctx, formatter)
         _write_section(self.get_params(ctx), ctx, formatter, "Options")
+
+
+def with_default(verb: str) -> type[NounGroup]:
+    """Return a group whose verb may be left out: ``patch 107`` is ``patch now 107``."""
+
+    class DefaultVerb(NounGroup):
+        def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+            is_for_group = args[0] in {"--help", *self.commands} if args else self.no_args_is_help
+            if is_for_group or (ctx.resilient_parsing and not args):  # completion offers the verbs
+                return super().parse_args(ctx, args)
+            return super().parse_args(ctx, [verb, *args])
+
+    return DefaultVerb
 
 
 class NounCommand(TyperCommand):

@@ -10,9 +10,10 @@ from typing import Any
 
 import pytest
 import typer.main
+from typer.testing import CliRunner
 
 import nanny_ops
-from nanny_ops.cli.operator.main import ALIASES, NOUNS, advice, app, main
+from nanny_ops.cli.operator.main import ALIASES, EVERYDAY, NOUNS, advice, app, main
 from nanny_ops.errors import LoginFailed, NotFound, Unauthorized, Unreachable
 from tests.support.processes import TIME_LIMIT
 
@@ -92,6 +93,23 @@ def test_a_noun_answers_to_its_former_name(former: str, noun: str) -> None:
     assert whole.get_command(None, former).commands.keys() == whole.get_command(None, noun).commands.keys()
 
 
+def test_the_help_shows_about_twelve_commands_and_leads_to_the_others() -> None:
+    shown = CliRunner().invoke(app, ["--help"], prog_name="nanny-ops").output
+    typed = [line for group in EVERYDAY.values() for line in group]
+    assert len(typed) <= 14
+    assert all(line in shown for line in typed)
+    assert "signing-key" not in shown
+    assert "nanny-ops --help-all" in shown
+    assert len(shown.splitlines()) <= 24
+    assert max(map(len, shown.splitlines())) <= 80
+
+
+@pytest.mark.parametrize("typed", [line for group in EVERYDAY.values() for line in group])
+def test_an_everyday_command_is_typed_as_the_help_shows_it(typed: str) -> None:
+    said = CliRunner().invoke(app, [*typed.split(), "--help"])
+    assert said.exit_code == 0, said.output
+
+
 def loaded_by(*arguments: str) -> set[str]:
     """Return the modules that a command has loaded when it ends."""
     code = (
@@ -106,8 +124,9 @@ def loaded_by(*arguments: str) -> set[str]:
     return set(json.loads(done.stderr.splitlines()[-1]))
 
 
-def test_help_loads_no_noun_and_no_large_library() -> None:
-    assert loaded_by("--help") & {"httpx", "rich.console", "pydantic", "nanny_ops.cli.operator.fleet.proxmox"} == set()
+@pytest.mark.parametrize("option", ["--help", "--help-all"])
+def test_help_loads_no_noun_and_no_large_library(option: str) -> None:
+    assert loaded_by(option) & {"httpx", "rich.console", "pydantic", "nanny_ops.cli.operator.fleet.proxmox"} == set()
 
 
 def test_a_list_loads_nothing_that_it_does_not_need() -> None:

@@ -1,8 +1,8 @@
-"""``nanny-ops upkeep``: what is not known is a question mark and no zero."""
+"""``nanny-ops updates``: what is not known is a question mark and no zero."""
 
 from dataclasses import asdict
 
-from nanny_ops.cli.operator.fleet.pending import _row, waiting
+from nanny_ops.cli.operator.fleet.updates import _row, waiting
 from nanny_ops.protocol.upkeep import UpkeepRow
 
 ROW = UpkeepRow(

@@ -1,4 +1,4 @@
-"""``nanny-ops pending``: updates and restarts that hosts and guests need; the API calls it upkeep."""
+"""``nanny-ops updates``: updates and restarts that hosts and guests need; the API calls it upkeep."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, get_args
@@ -6,12 +6,12 @@ from typing import Annotated, Any, get_args
 import typer
 
 from nanny_ops.cli.operator.support.choice import choice
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, show
 from nanny_ops.protocol.upkeep import Support, UpkeepState
 
-app = Noun("Pending updates and restarts.")
+app = Noun("Pending updates and restarts.", cls=with_default("list"), no_args_is_help=False)
 COLUMNS: dict[str, Column] = {
     "target": "who",
     "node": Extra("node"),
@@ -28,12 +28,12 @@ COLUMNS: dict[str, Column] = {
 
 
 @app.callback()
-def upkeep() -> None:
+def updates() -> None:
     """Keep the noun's only verb a subcommand; Typer would omit it otherwise."""
 
 
 @app.command("list")
-def list_upkeep(
+def list_updates(
     state: Annotated[str, choice(get_args(UpkeepState), "Only in this state")] = "",
     support: Annotated[str, choice(get_args(Support), "Only with this support status")] = "",
     security: Annotated[bool, typer.Option("--security", help="Only with pending security updates.")] = False,

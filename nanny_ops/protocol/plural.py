@@ -1,0 +1,23 @@
+"""A number with its noun."""
+
+import re
+
+
+def counted(number: float, noun: str, several: str = "") -> str:
+    """Write ``1 guest`` or ``2 guests``.
+
+    ``several`` replaces an irregular plural, or a phrase with its verb: ``counted(2, "guest is", "guests are")``.
+    """
+    written = f"{number:,}" if isinstance(number, int) else f"{number:.10g}"
+    return f"{written} {noun_for(number, noun, several)}"
+
+
+def noun_for(number: float | None, noun: str, several: str = "") -> str:
+    """Return the form of a noun that follows a number; an unknown number takes the plural."""
+    if number == 1:
+        return noun
+    if several:
+        return several
+    if re.search(r"[^aeiou]y$", noun):
+        return f"{noun[:-1]}ies"
+    return f"{noun}es" if noun.endswith(("s", "x", "ch", "sh")) else f"{noun}s"
