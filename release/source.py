@@ -13,7 +13,7 @@ from nanny_ops.machine.run import run
 
 ROOT = Path(__file__).parents[1]
 #: What a wheel is made of.
-SOURCES = ("nanny_ops", "playbooks", "pyproject.toml", "README.md", "LICENSE")
+SOURCES = ("nanny_ops", "playbooks", "docs", "pyproject.toml", "README.md", "LICENSE")
 VERSION_FILE = "nanny_ops/__init__.py"
 #: Default build timestamp, if neither the environment nor git provides one.
 SOME_TIME = 1767225600
@@ -62,6 +62,7 @@ def own_wheel(version: str, epoch: int, into: Path, without: Sequence[str] = (),
             _copy(root / name, tree / name)
         for folder in without:
             shutil.rmtree(tree / folder)
+        (tree / "docs").mkdir(exist_ok=True)  # the build demands it, also for a wheel without the manual
         text = (tree / VERSION_FILE).read_text("utf-8")
         (tree / VERSION_FILE).write_text(_VERSION.sub(f'__version__ = "{version}"', text), "utf-8")
         build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(into)]

@@ -34,7 +34,7 @@ from nanny_ops.control.chat.api import run as run_api
 from nanny_ops.control.chat.api import thread as thread_api
 from nanny_ops.control.chat.api import websocket as websocket_api
 from nanny_ops.control.chat.pages import chat as chat_pages
-from nanny_ops.control.console import asset, live, missing
+from nanny_ops.control.console import asset, live, manual, missing
 from nanny_ops.control.documents.api import corpus as corpus_api
 from nanny_ops.control.documents.api import generation as generation_api
 from nanny_ops.control.documents.api import reference as reference_api
@@ -170,6 +170,7 @@ ROUTERS = (
     chat_pages.router,
     asset.router,
     live.router,
+    manual.router,
     guest_pages.router,
     node_pages.router,
     storage_pages.router,

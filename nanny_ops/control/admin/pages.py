@@ -6,6 +6,7 @@ from fastapi import Form, Response
 
 from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.admin.api import config as config_api
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import texts
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.llm import api as llm_api
@@ -33,6 +34,7 @@ LABELS = {
 
 
 @router.get("/settings")
+@directory.page("Settings", "administration#change-settings-without-a-restart", role="admin")
 async def show_settings(visit: AsVisit) -> Response:
     """Show the settings by group."""
     settings = await config_api.list_settings(visit.person, visit.control)
@@ -43,6 +45,7 @@ async def show_settings(visit: AsVisit) -> Response:
 
 
 @router.post("/settings")
+@directory.action("Change a setting", "/console/settings", role="admin", also="retention limit")
 async def change_settings(visit: AsVisit) -> Response:
     """Store the fields that the person has edited, so that an old page does not undo a colleague's change."""
     sent = await texts(visit)
@@ -52,6 +55,7 @@ async def change_settings(visit: AsVisit) -> Response:
 
 
 @router.post("/settings/cache")
+@directory.action("Switch the model cache on or off", "/console/settings#cache", role="admin")
 async def switch_cache(visit: AsVisit, enabled: Annotated[bool, Form()]) -> Response:
     """Switch the model cache on or off."""
     await llm_api.toggle_cache(llm_api.CacheToggle(enabled=enabled), visit.person, visit.control)
@@ -59,6 +63,7 @@ async def switch_cache(visit: AsVisit, enabled: Annotated[bool, Form()]) -> Resp
 
 
 @router.post("/settings/cache/clear")
+@directory.action("Clear the model cache", "/console/settings#cache", role="admin")
 async def empty_cache(visit: AsVisit) -> Response:
     """Delete the cached answers."""
     cleared = await llm_api.clear_cache(visit.person, visit.control)

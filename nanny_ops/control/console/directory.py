@@ -3,9 +3,13 @@
 A route is declared below its ``@router`` line, with :func:`page` or :func:`action`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
+from urllib.parse import urlsplit
+
+from fastapi.routing import iter_route_contexts
+from starlette.routing import BaseRoute
 
 from nanny_ops.control.accounts.principal import Role
 
@@ -25,6 +29,15 @@ class Listing:
     #: Of an action: the page that has its form, or the list in which its object is chosen.
     at: str = ""
 
+    @property
+    def page(self) -> str:
+        """Return the path of an action's page, without query and fragment."""
+        return urlsplit(self.at).path
+
+    def matches(self, text: str) -> bool:
+        """Return whether all words of a text in lower case occur in its label or its other words."""
+        return all(word in f"{self.label} {self.also}".casefold() for word in text.split())
+
 
 LISTINGS: dict[Callable[..., Any], Listing] = {}
 
@@ -37,6 +50,20 @@ def page(label: str, manual: str, *, role: Role = "viewer", also: str = "") -> C
 def action(label: str, at: str, *, role: Role = "operator", also: str = "") -> Callable[[F], F]:
     """Declare what a form or a download does, such as ``Add a user``."""
     return _declare(Listing(label, role, also, at=at))
+
+
+def pages(routes: Sequence[BaseRoute]) -> dict[str, Listing]:
+    """Return the declared pages by the pattern of their address."""
+    declared = ((route.path, LISTINGS.get(route.endpoint)) for route in iter_route_contexts(routes) if route.endpoint)
+    return {path: listing for path, listing in declared if path and listing and listing.manual}
+
+
+def manual_of(endpoint: Callable[..., Any], routes: Sequence[BaseRoute]) -> str:
+    """Return the page of the manual for what a route shows; the answer to a form has that of the form's page."""
+    listing = LISTINGS.get(endpoint)
+    if listing and not listing.manual:
+        listing = pages(routes).get(listing.page)
+    return listing.manual if listing else "console"
 
 
 def _declare(listing: Listing) -> Callable[[F], F]:

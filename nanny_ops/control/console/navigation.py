@@ -50,6 +50,11 @@ def entries_for(person: Person) -> list[Entry]:
     return [entry for entry in ENTRIES if person.teams_as(entry.role)]
 
 
+def manual_url(name: str) -> str:
+    """Return the address of a page of the manual, such as ``patching#limits``."""
+    return "/console/manual" if name == "README" else f"/console/manual/{name}"
+
+
 def node_url(node: str, cluster: str | None) -> str:
     """Return the address that finds a node by its name."""
     return "/console/nodes?" + urlencode({"name": node, "cluster": cluster or ""})

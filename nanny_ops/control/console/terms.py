@@ -2,13 +2,16 @@
 
 import re
 from calendar import day_name
+from collections.abc import Sequence
 
-from nanny_ops.control.console.display import duration, plural, words
+from nanny_ops.control.console.display import duration, plural, short, words
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.window import WindowRequest
 
+#: How many things a confirmation names; it counts the others.
+NAMED = 8
 #: Kinds of orders and modes of patches whose own word is no good label.
 ORDER_LABELS = {
     "dry-run": "Dry run",
@@ -76,6 +79,14 @@ def order_result(order: Order) -> str:
 def why_unprotected(order: Order) -> str:
     """Return why a patch ran without the snapshot or backup that was asked for; empty if it did not."""
     return (order.result or {}).get("unprotected") or ""
+
+
+def names(items: Sequence[object], total: int = 0) -> str:
+    """Write ``a, b and c``; of many, or of a page of ``total``, the first and how many more there are."""
+    shown = [short(item, 40) for item in items[:NAMED]]
+    if (more := max(total, len(items)) - len(shown)) > 0:
+        shown.append(f"{more:,} more")
+    return " and ".join(filter(None, (", ".join(shown[:-1]), *shown[-1:])))
 
 
 def noun(select: Select) -> str:

@@ -16,7 +16,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console import asset, display, navigation, terms
+from nanny_ops.control.console import asset, directory, display, navigation, terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.state import state_of
@@ -45,6 +45,11 @@ class View:
         self.source = address_of(request) if request.method == "GET" else ""
         #: The page that shows an error of one of its forms.
         self.origin = self.source or getattr(request.state, "origin", "")
+
+    @property
+    def manual(self) -> str:
+        """Return the address of this page's page of the manual."""
+        return navigation.manual_url(directory.manual_of(self.request.scope["endpoint"], self.request.app.routes))
 
     def url(self, path: str = "", /, **changes: object) -> str:
         """Return this address or another path with changed query parameters; empty ones are left out."""
@@ -115,6 +120,7 @@ TEMPLATES.filters.update(
     local=lambda at, pattern="%Y-%m-%d %H:%M %Z": at.astimezone(_VIEW.get().zone).strftime(pattern),
     duration=display.duration,
     instant=display.instant,
+    names=terms.names,
     number=display.number,
     plural=display.plural,
     short=display.short,

@@ -5,6 +5,7 @@ from typing import Any
 from fastapi import Response
 
 from nanny_ops.control.activity import order_history
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Paging
@@ -17,6 +18,7 @@ router = make_router("/console/investigations")
 
 
 @router.get("")
+@directory.page("Investigations", "investigations")
 async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
     """Show investigations, newest first."""
     wanted = order_history.visible(visit.person, "investigation")
@@ -25,6 +27,7 @@ async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.post("")
+@directory.action("Investigate a guest", "/console/guests", also="diagnose")
 async def create_investigation(visit: AsVisit) -> Response:
     """Start an investigation."""
     sent = await visit.request.form()
@@ -35,6 +38,7 @@ async def create_investigation(visit: AsVisit) -> Response:
 
 
 @router.get("/{investigation_id}")
+@directory.page("Investigation", "investigations")
 async def show_investigation(visit: AsVisit, investigation_id: str, command: str = "") -> Response:
     """Show an investigation; operators also get its steps, with the whole output of one ``command``."""
 
@@ -52,6 +56,7 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
 
 
 @router.post("/{investigation_id}/actions/{number}/approve")
+@directory.action("Approve a proposed action", "/console/investigations")
 async def approve_action(visit: AsVisit, investigation_id: str, number: int) -> Response:
     """Approve a proposed action."""
     await investigation_api.approve_investigation_action(investigation_id, number, visit.person, visit.control)

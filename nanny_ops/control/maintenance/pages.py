@@ -5,6 +5,7 @@ from typing import Any
 from fastapi import Response
 
 from nanny_ops.control.activity import order_history
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.maintenance import kind as maintenance_kind
@@ -19,6 +20,7 @@ ORDERS = 50
 
 
 @router.get("/{order_id}")
+@directory.page("Maintenance", "maintenance")
 async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
     """Show each node with its step and its guests."""
 
@@ -32,6 +34,7 @@ async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
 
 
 @router.post("/{order_id}/{action}")
+@directory.action("Pause, resume or abort a node maintenance", "/console/maintenances")
 async def control_maintenance(visit: AsVisit, order_id: str, action: MaintenanceAction) -> Response:
     """Pause, resume or abort a maintenance."""
     act = {

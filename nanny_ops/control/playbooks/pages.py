@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 from fastapi import Response
 
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import read_record, split, texts
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.http.page import MAX_LIMIT, Page, Paging
@@ -20,6 +21,7 @@ router = make_router()
 
 
 @router.get("/playbooks")
+@directory.page("Playbooks", "playbooks", also="ansible")
 async def show_playbooks(visit: AsVisit, paging: Paging) -> Response:
     """List the playbooks and the runs; without Ansible, say how to install it."""
     try:
@@ -34,6 +36,7 @@ async def show_playbooks(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.get("/playbooks/{name}")
+@directory.page("Playbook", "playbooks")
 async def show_playbook(visit: AsVisit, name: str, paging: Paging) -> Response:
     """Show a playbook with a form for its variables, and its runs."""
     playbook = await playbook_api.get_playbook(name, visit.person, visit.control)
@@ -42,6 +45,7 @@ async def show_playbook(visit: AsVisit, name: str, paging: Paging) -> Response:
 
 
 @router.post("/playbooks/{name}")
+@directory.action("Check a playbook", "/console/playbooks", role="admin")
 async def start_run(visit: AsVisit, name: str) -> Response:
     """Order a check or a run."""
     sent, playbook = await texts(visit), await playbook_api.get_playbook(name, visit.person, visit.control)
@@ -56,6 +60,7 @@ async def start_run(visit: AsVisit, name: str) -> Response:
 
 
 @router.get("/playbook-runs/{run_id}")
+@directory.page("Playbook run", "playbook-reference#outcomes-of-runs")
 async def show_run(visit: AsVisit, run_id: str, paging: Paging) -> Response:
     """Show a run: the recap of each host, its events, and for operators its output."""
     run = await playbook_run_api.get_playbook_run(run_id, visit.person, visit.control)
@@ -73,6 +78,7 @@ async def show_run(visit: AsVisit, run_id: str, paging: Paging) -> Response:
 
 
 @router.post("/playbook-runs/{run_id}/apply")
+@directory.action("Run a playbook as checked", "/console/playbooks", role="admin")
 async def apply_check(visit: AsVisit, run_id: str) -> Response:
     """Run a playbook as it was checked; a second click leads to the same run."""
     check = await playbook_run_api.get_playbook_run(run_id, visit.person, visit.control)
@@ -86,6 +92,7 @@ async def apply_check(visit: AsVisit, run_id: str) -> Response:
 
 
 @router.post("/playbook-runs/{run_id}/cancel")
+@directory.action("Cancel a playbook run", "/console/playbooks", role="admin")
 async def cancel_playbook_run(visit: AsVisit, run_id: str) -> Response:
     """End a run."""
     await playbook_run_api.cancel_playbook_run(run_id, visit.person, visit.control)

@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 from fastapi import Form, Response
 
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.rollouts import api as rollout_api
@@ -21,6 +22,7 @@ NOTICES: dict[RolloutAction, str] = {
 
 
 @router.get("/rollouts")
+@directory.page("Rollouts", "rollouts", also="rings")
 async def show_rollouts(visit: AsVisit, paging: Paging, state: RolloutState | Literal[""] = "") -> Response:
     """List rollouts."""
     listed = await rollout_api.list_rollouts(visit.person, visit.control, paging, state=state or None)
@@ -28,6 +30,7 @@ async def show_rollouts(visit: AsVisit, paging: Paging, state: RolloutState | Li
 
 
 @router.get("/rollouts/{rollout_id}")
+@directory.page("Rollout", "rollouts")
 async def show_rollout(
     visit: AsVisit,
     rollout_id: str,
@@ -44,6 +47,7 @@ async def show_rollout(
 
 
 @router.get("/rollouts/{rollout_id}/plan")
+@directory.page("Plan of a rollout", "rollouts#read-the-plan")
 async def show_plan(visit: AsVisit, rollout_id: str, paging: Paging) -> Response:
     """Show a plan. The page is not live: the hash in its form must be that of what the person has read."""
     rollout = await rollout_api.get_rollout(rollout_id, visit.person, visit.control)
@@ -56,6 +60,7 @@ async def show_plan(visit: AsVisit, rollout_id: str, paging: Paging) -> Response
 
 
 @router.post("/rollouts/{rollout_id}/approve")
+@directory.action("Approve the plan of a rollout", "/console/rollouts?state=awaiting_approval")
 async def approve_plan(visit: AsVisit, rollout_id: str, plan_hash: Annotated[str, Form(max_length=64)]) -> Response:
     """Approve the plan that was shown."""
     rollout = await rollout_api.approve_rollout(
@@ -65,6 +70,7 @@ async def approve_plan(visit: AsVisit, rollout_id: str, plan_hash: Annotated[str
 
 
 @router.post("/rollouts/{rollout_id}/{action}")
+@directory.action("Pause, resume or abort a rollout", "/console/rollouts", also="halt retry skip ring")
 async def control_rollout(
     visit: AsVisit, rollout_id: str, action: RolloutAction, ring: Annotated[int | None, Form()] = None
 ) -> Response:

@@ -6,6 +6,7 @@ from typing import Annotated
 from fastapi import Form, Response
 from starlette.datastructures import UploadFile
 
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import read_record
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.db.database import Tx
@@ -21,6 +22,7 @@ Text = Annotated[str, Form()]
 
 
 @router.get("/scripts")
+@directory.page("Scripts", "patch-scripts", also="signing keys")
 async def show_scripts(visit: AsVisit, paging: Paging) -> Response:
     """List the scripts with who has signed them, and the signing keys."""
     listed = await script_api.list_scripts(visit.person, visit.control, paging)
@@ -32,6 +34,7 @@ async def show_scripts(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.post("/scripts")
+@directory.action("Add a script", "/console/scripts", role="admin", also="upload")
 async def add_script(visit: AsVisit, content: Text = "", team_id: Text = "") -> Response:
     """Add a script from a file or from the text field."""
     file = (await visit.request.form()).get("file")
@@ -47,6 +50,7 @@ async def add_script(visit: AsVisit, content: Text = "", team_id: Text = "") -> 
 
 
 @router.get("/scripts/{script_id}")
+@directory.page("Script", "signatures")
 async def show_script(visit: AsVisit, script_id: str) -> Response:
     """Show a script's content and signatures."""
     script, signers = await visit.control.database.read(
@@ -58,6 +62,7 @@ async def show_script(visit: AsVisit, script_id: str) -> Response:
 
 
 @router.post("/scripts/{script_id}/signatures")
+@directory.action("Add a signature to a script", "/console/scripts", role="admin")
 async def add_signature(visit: AsVisit, script_id: str, signature: Text = "") -> Response:
     """Add a signature that was made elsewhere."""
     body = await read_record(visit, signature_api.NewSignature, "key_id", signature="".join(signature.split()))
@@ -66,6 +71,7 @@ async def add_signature(visit: AsVisit, script_id: str, signature: Text = "") ->
 
 
 @router.post("/signing-keys")
+@directory.action("Add a signing key", "/console/scripts", role="admin")
 async def add_key(visit: AsVisit, public_key: Text = "") -> Response:
     """Register a public key, given alone or after its id as ``script keygen`` prints it."""
     body = await read_record(
@@ -76,6 +82,7 @@ async def add_key(visit: AsVisit, public_key: Text = "") -> Response:
 
 
 @router.post("/signing-keys/{key_id}/retire")
+@directory.action("Retire a signing key", "/console/scripts#keys", role="admin")
 async def retire_key(visit: AsVisit, key_id: str) -> Response:
     """Retire a key permanently."""
     await signature_api.retire_signing_key(key_id, visit.person, visit.control)

@@ -16,6 +16,8 @@ pytestmark = pytest.mark.timeout(300)
 NOT_FILLED = {"/console/chat/runs/{run_id}", "/console/maintenances/{order_id}", "/console/playbook-runs/{run_id}"}
 WITHOUT_TEXTS = {
     "/device",
+    "/console/manual",
+    "/console/manual/{name:path}",
     *(
         f"/console/{name}"
         for name in ("account", "batches", "new-schedule", "playbooks", "playbooks/{name}", "search", "settings")

@@ -9,6 +9,7 @@ from nanny_ops.control.accounts.api.user import set_session_cookie
 from nanny_ops.control.accounts.users import MIN_PASSWORD_LENGTH, ROLES
 from nanny_ops.control.admin import left_behind
 from nanny_ops.control.admin.api import team as team_api
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import read_record
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
@@ -21,6 +22,7 @@ Text = Annotated[str, Form(max_length=1024)]
 
 
 @router.get("/users")
+@directory.page("Users", "administration#teams-and-roles", role="admin", also="accounts teams")
 async def show_users(visit: AsVisit, paging: Paging) -> Response:
     """List the accounts that the person manages."""
     users = await account_api.list_users(visit.person, visit.control, paging)
@@ -30,6 +32,7 @@ async def show_users(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.post("/users")
+@directory.action("Add a user", "/console/users", role="admin")
 async def add_user(visit: AsVisit, team_id: Text = "") -> Response:
     """Create an account in one team; the role admin without a team would mean the whole installation."""
     team = visit.person.team_for("admin", named=team_id)
@@ -39,6 +42,7 @@ async def add_user(visit: AsVisit, team_id: Text = "") -> Response:
 
 
 @router.get("/users/{user_id}")
+@directory.page("User", "administration#teams-and-roles", role="admin")
 async def show_user(visit: AsVisit, user_id: str) -> Response:
     """Show an account with its roles."""
     if user_id == visit.person.id:
@@ -50,6 +54,7 @@ async def show_user(visit: AsVisit, user_id: str) -> Response:
 
 
 @router.post("/users/{user_id}")
+@directory.action("Change a user", "/console/users", role="admin", also="role rename disable enable")
 async def change_user(visit: AsVisit, user_id: str) -> Response:
     """Change the name or a role, or disable or enable the account."""
     body = await read_record(visit, account_api.UserUpdate, "name", "role", "team_id", "disabled")
@@ -58,6 +63,7 @@ async def change_user(visit: AsVisit, user_id: str) -> Response:
 
 
 @router.post("/users/{user_id}/leave")
+@directory.action("Remove a user from a team", "/console/users", role="admin")
 async def remove_from_team(visit: AsVisit, user_id: str, team_id: Text) -> Response:
     """Take an account out of a team."""
     member = await team_api.remove_team_member(team_id, user_id, visit.person, visit.control)
@@ -65,6 +71,7 @@ async def remove_from_team(visit: AsVisit, user_id: str, team_id: Text) -> Respo
 
 
 @router.post("/users/{user_id}/password")
+@directory.action("Change your password", "/console/account", role="viewer")
 async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> Response:
     """Set a password, which ends the account's sessions; this browser stays signed in."""
     body = await read_record(visit, account_api.PasswordUpdate, "password", "current")
@@ -80,6 +87,7 @@ async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> 
 
 
 @router.post("/users/{user_id}/delete")
+@directory.action("Delete a user", "/console/users", role="admin")
 async def remove_user(visit: AsVisit, user_id: str) -> Response:
     """Delete an account."""
     user = await account_api.delete_user(user_id, visit.person, visit.control)
@@ -87,6 +95,7 @@ async def remove_user(visit: AsVisit, user_id: str) -> Response:
 
 
 @router.post("/users/{user_id}/end-left-behind")
+@directory.action("End what a user left behind", "/console/users", role="admin")
 async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
     """Revoke the tokens and pause the schedules that an account has left behind."""
     await account_api.end_left_behind_of_user(user_id, visit.person, visit.control)
@@ -94,6 +103,7 @@ async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
 
 
 @router.get("/account")
+@directory.page("Your account", "administration#teams-and-roles", also="profile")
 async def show_own_account(visit: AsVisit, *, changed: bool = False) -> Response:
     """Show the person's own account."""
     return visit.render("account_own.html", changed=changed, **CHOICES)

@@ -7,7 +7,7 @@ from fastapi import Response
 from nanny_ops.control.accounts.api import audit as audit_api
 from nanny_ops.control.accounts.api.audit import Word
 from nanny_ops.control.accounts.store import user_store
-from nanny_ops.control.console import mention
+from nanny_ops.control.console import directory, mention
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.http.page import Paging
@@ -17,6 +17,7 @@ router = make_router()
 
 
 @router.get("/audit")
+@directory.page("Audit log", "administration#audit-log", role="admin")
 async def show_audit_log(
     visit: AsVisit,
     paging: Paging,

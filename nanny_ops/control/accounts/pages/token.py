@@ -6,6 +6,7 @@ from fastapi import Form, Response
 
 from nanny_ops.control.accounts.api import token as token_api
 from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import read_record, split
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
@@ -18,6 +19,7 @@ LIFETIMES = [(3600, "1 hour"), (DAY, "1 day"), *((days * DAY, f"{days} days") fo
 
 
 @router.get("/tokens")
+@directory.page("Tokens", "administration")
 async def show_tokens(visit: AsVisit, paging: Paging, kind: Kind = "api") -> Response:
     """List the tokens of one kind."""
     tokens = await (token_api.list_tokens if kind == "api" else token_api.list_enrollment_tokens)(
@@ -31,6 +33,7 @@ async def show_tokens(visit: AsVisit, paging: Paging, kind: Kind = "api") -> Res
 
 
 @router.post("/tokens")
+@directory.action("Create an API token", "/console/tokens", role="viewer")
 async def add_token(visit: AsVisit) -> Response:
     """Create an API token. The response itself shows the secret, so that it is in no URL and no cookie."""
     scopes = (await visit.request.form()).getlist("scopes")
@@ -39,6 +42,7 @@ async def add_token(visit: AsVisit) -> Response:
 
 
 @router.post("/tokens/enrollment")
+@directory.action("Create an enrolment token", "/console/tokens?kind=enrollment")
 async def add_enrollment_token(visit: AsVisit, ranges: Text = "", tags: Text = "") -> Response:
     """Create an enrolment token and show its secret."""
     names = ("name", "expires_in", "max_uses", "team_id")
@@ -47,6 +51,7 @@ async def add_enrollment_token(visit: AsVisit, ranges: Text = "", tags: Text = "
 
 
 @router.post("/tokens/{token_id}/revoke")
+@directory.action("Revoke a token", "/console/tokens", role="viewer")
 async def revoke_token(visit: AsVisit, token_id: str, kind: Annotated[Kind, Form()] = "api") -> Response:
     """Revoke a token."""
     revoke = token_api.revoke_token if kind == "api" else token_api.revoke_enrollment_token

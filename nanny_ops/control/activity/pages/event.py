@@ -6,7 +6,7 @@ from fastapi import Response
 
 from nanny_ops.control.activity.api import event as event_api
 from nanny_ops.control.activity.order_history import NamedOrder
-from nanny_ops.control.console import display, mention, terms
+from nanny_ops.control.console import directory, display, mention, terms
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.events.fleet_events import KINDS
 from nanny_ops.control.http.page import Paging
@@ -30,6 +30,7 @@ TITLES = {
 
 
 @router.get("/events")
+@directory.page("Events", "fleet#follow-events")
 async def list_events(visit: AsVisit, paging: Paging, kind: str = "") -> Response:
     """Show events, newest first."""
     listed = await event_api.list_events(visit.person, visit.control, paging, kind)

@@ -4,7 +4,7 @@ from fastapi import Response
 
 from nanny_ops.control.activity import overview
 from nanny_ops.control.activity.pages import attention
-from nanny_ops.control.console import shared_read
+from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.fleet.pages.guest import all_guests
 
@@ -12,6 +12,7 @@ router = make_router()
 
 
 @router.get("")
+@directory.page("Overview", "console#see-what-needs-attention", also="status home")
 async def show_overview(visit: AsVisit) -> Response:
     """Show problems, security updates and recent orders."""
     guests, settings = await all_guests(visit), visit.control.settings

@@ -1,13 +1,14 @@
-"""Find a page, guest, node or order: for the command palette, and as a page without JavaScript."""
+"""Find a page, action, guest, node or order: for the command palette, and as a page without JavaScript."""
 
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
 from fastapi import Response
 
+from nanny_ops.control.console import directory, manual
 from nanny_ops.control.console.display import short
-from nanny_ops.control.console.navigation import entries_for
-from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.console.navigation import entries_for, manual_url
+from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.pages.guest import all_guests
 from nanny_ops.control.fleet.store import proxmox_store
@@ -25,14 +26,16 @@ class Hit:
     label: str
     detail: str
     url: str
+    #: Whether it only leads to the place where an action is begun or explained.
+    is_indirect: bool = False
 
 
 @router.get("/search.json")
 async def find(visit: AsVisit, q: str = "") -> list[Hit]:
     """Return what matches, an exact name first; without a text, the pages."""
     text, teams, read = q.strip().casefold()[:200], visit.person.teams, visit.control.database.read
-    pages = [(entry.label, entry.url) for entry in entries_for(visit.person)] + [("Approve an agent", "/device")]
-    hits = [Hit(label, "Page", url) for label, url in pages if text in label.casefold()]
+    pages = directory.pages(visit.request.app.routes)
+    hits = _pages(visit, pages, text)
     if not text:
         return hits
     nodes, _ = await read(lambda tx: proxmox_store.node_page(tx, teams, SHOWN, 0, name=text, gone=False))
@@ -45,10 +48,36 @@ async def find(visit: AsVisit, q: str = "") -> list[Hit]:
     if not hits and "-" in text and len(text) >= MIN_ID_LENGTH:
         orders, _ = await read(lambda tx: order_store.page(tx, None, teams, SHOWN, 0, id=text))
         hits += [Hit(order.id, "Order", f"/console/orders/{order.id}") for order in orders]
-    return sorted(hits, key=lambda hit: hit.label.casefold() != text)
+    return sorted([*hits, *_indirect(visit, pages, text)], key=lambda hit: hit.label.casefold() != text)
+
+
+def _pages(visit: Visit, pages: dict[str, directory.Listing], text: str) -> list[Hit]:
+    """Return the pages that match, first those whose label does, and in the order of the sidebar."""
+    place = {entry.url: number for number, entry in enumerate(entries_for(visit.person))}
+    hits = [
+        Hit(page.label, "Page", path)
+        for path, page in pages.items()
+        if "{" not in path and page.matches(text) and visit.person.teams_as(page.role)
+    ]
+    return sorted(hits, key=lambda hit: (text not in hit.label.casefold(), place.get(hit.url, len(place))))
+
+
+def _indirect(visit: Visit, pages: dict[str, directory.Listing], text: str) -> list[Hit]:
+    """Return the actions and the pages of the manual that match."""
+    hits = [
+        Hit(action.label, f"Action in {pages[action.page].label}", action.at, is_indirect=True)
+        for action in dict.fromkeys(directory.LISTINGS.values())
+        if action.page in pages and action.matches(text) and visit.person.teams_as(action.role)
+    ]
+    return hits + [
+        Hit(title, "Manual", manual_url(name.removesuffix(".md")), is_indirect=True)
+        for name, title in manual.titles().items()
+        if name != manual.INDEX and all(word in f"{title} {name[:-3]}".casefold() for word in text.split())
+    ]
 
 
 @router.get("/search")
+@directory.page("Search", "console#keys")
 async def show_search(visit: AsVisit, q: str = "") -> Response:
     """Show the same as a page."""
     return visit.render("search.html", text=q, hits=await find(visit, q))

@@ -5,6 +5,7 @@ from fastapi import Response
 from nanny_ops.control.activity import target_detail
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.http.page import Paging
@@ -13,6 +14,7 @@ router = make_router("/console/agents")
 
 
 @router.get("")
+@directory.page("Agents", "agents")
 async def list_agents(visit: AsVisit, paging: Paging) -> Response:
     """Show agents with the updates of their hosts."""
     listed = await agent_api.list_agents(visit.person, visit.control, paging)
@@ -24,6 +26,7 @@ async def list_agents(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.get("/{agent_id}")
+@directory.page("Agent", "agents")
 async def show_agent(visit: AsVisit, agent_id: str) -> Response:
     """Show an agent, its policy and its host."""
     agent = await agent_api.get_agent(agent_id, visit.person, visit.control)
@@ -35,6 +38,7 @@ async def show_agent(visit: AsVisit, agent_id: str) -> Response:
 
 
 @router.post("/{agent_id}/revoke")
+@directory.action("Revoke an agent", "/console/agents")
 async def revoke_agent(visit: AsVisit, agent_id: str) -> Response:
     """Revoke an agent."""
     await agent_api.revoke_agent(agent_id, visit.person, visit.control)
@@ -42,6 +46,7 @@ async def revoke_agent(visit: AsVisit, agent_id: str) -> Response:
 
 
 @router.post("/{agent_id}/confirm")
+@directory.action("Confirm an agent that looks like a clone", "/console/agents")
 async def confirm_agent(visit: AsVisit, agent_id: str) -> Response:
     """Let a duplicate get orders again."""
     await agent_api.confirm_agent(agent_id, visit.person, visit.control)
@@ -49,6 +54,7 @@ async def confirm_agent(visit: AsVisit, agent_id: str) -> Response:
 
 
 @router.post("/{agent_id}/resume")
+@directory.action("Resume a paused agent", "/console/agents")
 async def resume_agent(visit: AsVisit, agent_id: str) -> Response:
     """Resume a node that was paused after failures."""
     await agent_api.resume_agent(agent_id, visit.person, visit.control)

@@ -6,6 +6,7 @@ from fastapi import Form, Query, Request, Response
 
 from nanny_ops.control.accounts.pages.session import show_sign_in
 from nanny_ops.control.agents.api import enrollment as enrollment_api
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse, visit_of
 from nanny_ops.control.console.view import address_of
 from nanny_ops.control.http.state import Peer
@@ -16,6 +17,7 @@ router = make_router("/device", public=True)
 
 
 @router.get("")
+@directory.page("Approve an agent", "install", also="register code")
 async def show_device(request: Request, user_code: Annotated[str, Query(max_length=32)] = "") -> Response:
     """Ask for a code, and show what the machine behind it claims."""
     try:
@@ -32,6 +34,7 @@ async def show_device(request: Request, user_code: Annotated[str, Query(max_leng
 
 
 @router.post("")
+@directory.action("Approve or deny the code of an agent", "/device")
 async def decide(
     visit: AsVisit,
     peer: Peer,

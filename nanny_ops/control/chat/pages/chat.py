@@ -11,6 +11,7 @@ from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.pages.markdown import to_html
 from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.chat.turn import NEW, Question
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.limit import admit
@@ -42,6 +43,7 @@ Id = Annotated[str, Form(max_length=64)]
 
 
 @router.get("")
+@directory.page("Chat", "chat", also="assistant")
 async def start_chat(visit: AsVisit, paging: Paging, *, archived: bool = False) -> Response:
     """Offer a new conversation, and list the earlier ones."""
     found, total = await visit.control.database.read(
@@ -54,6 +56,7 @@ async def start_chat(visit: AsVisit, paging: Paging, *, archived: bool = False) 
 
 
 @router.post("")
+@directory.action("Ask a question", "/console/chat", role="viewer")
 async def send_question(
     visit: AsVisit, question: Annotated[str, Form()] = "", thread_id: Id = "", key: Id = ""
 ) -> Response:
@@ -69,6 +72,7 @@ async def send_question(
 
 
 @router.get("/runs/{run_id}")
+@directory.page("Evidence of an answer", "chat#how-an-answer-is-made")
 async def show_evidence(visit: AsVisit, run_id: str) -> Response:
     """Show each tool of a run with its arguments, its result and its sources."""
     run = await visit.control.database.read(
@@ -80,6 +84,7 @@ async def show_evidence(visit: AsVisit, run_id: str) -> Response:
 
 
 @router.post("/runs/{run_id}/cancel")
+@directory.action("Stop an answer", "/console/chat", role="viewer")
 async def stop_answer(visit: AsVisit, run_id: str) -> Response:
     """Cancel a run."""
     await turn_api.cancel(visit.control, visit.person, run_id)
@@ -87,6 +92,7 @@ async def stop_answer(visit: AsVisit, run_id: str) -> Response:
 
 
 @router.post("/runs/{run_id}/decide")
+@directory.action("Approve a change of the assistant", "/console/chat")
 async def decide_action(
     visit: AsVisit, run_id: str, action_id: Id, decision: Annotated[Literal["approve", "deny"], Form()]
 ) -> Response:
@@ -96,6 +102,7 @@ async def decide_action(
 
 
 @router.get("/{thread_id}")
+@directory.page("Conversation", "chat#return-to-a-conversation")
 async def show_chat(visit: AsVisit, thread_id: str, skip: Annotated[int, Query(ge=0, le=2**31)] = 0) -> Response:
     """Show the messages of a thread, without the newest ``skip``."""
     found = await visit.control.database.read(lambda tx: _read(tx, visit, thread_id, skip))
@@ -103,6 +110,7 @@ async def show_chat(visit: AsVisit, thread_id: str, skip: Annotated[int, Query(g
 
 
 @router.post("/{thread_id}")
+@directory.action("Rename or archive a conversation", "/console/chat", role="viewer")
 async def change_chat(
     visit: AsVisit,
     thread_id: str,

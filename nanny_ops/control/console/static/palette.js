@@ -30,7 +30,7 @@ function toOption({ label, detail, run }, number) {
 
 function commands(text) {
   return [...document.querySelectorAll(".heading :is(button, .button), [data-command]")]
-    .map((button) => ({ label: button.dataset.command || button.textContent.trim(), detail: "Command", run: () => button.click() }))
+    .map((button) => ({ label: button.dataset.command || button.textContent.trim(), detail: "On this page", run: () => button.click() }))
     .filter(({ label }) => label.toLowerCase().includes(text.toLowerCase()));
 }
 
@@ -45,7 +45,9 @@ async function search() {
     if (signal.aborted) return;
     failed = true;
   }
-  list.replaceChildren(...[...found, ...commands(text)].map(toOption));
+  // A button of this page is nearer than the same action on another.
+  const near = found.filter((hit) => !hit.is_indirect), far = found.filter((hit) => hit.is_indirect);
+  list.replaceChildren(...[...near, ...commands(text), ...far].map(toOption));
   list.hidden = !list.children.length;
   dialog.querySelector("[role=status]").textContent = failed ? "The search failed. Reload the page." : list.hidden ? "Nothing found." : "";
   choose(0);

@@ -5,6 +5,7 @@ from typing import Any
 from fastapi import Response
 
 from nanny_ops.control.activity import target_detail
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet
@@ -19,6 +20,7 @@ router = make_router("/console/nodes")
 
 
 @router.get("")
+@directory.page("Nodes", "fleet#inspect-clusters-nodes-and-guests", also="clusters hosts")
 async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: str = "") -> Response:
     """Show clusters and nodes; the whole ``name`` of one node leads to its page."""
     nodes, clusters = await visit.control.database.read(
@@ -37,6 +39,7 @@ async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: st
 
 
 @router.get("/{node_id}")
+@directory.page("Node", "fleet#inspect-clusters-nodes-and-guests")
 async def show_node(visit: AsVisit, node_id: str, period: chart_pages.Period = "") -> Response:
     """Show all that is known of a node."""
     person, now = visit.person, visit.now

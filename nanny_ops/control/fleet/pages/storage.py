@@ -2,7 +2,7 @@
 
 from fastapi import Response
 
-from nanny_ops.control.console import shared_read
+from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
@@ -12,6 +12,7 @@ router = make_router()
 
 
 @router.get("/storage")
+@directory.page("Storage", "fleet#inspect-clusters-nodes-and-guests")
 async def list_storages(visit: AsVisit, paging: Paging) -> Response:
     """Show storages, the fullest first."""
     found = await shared_read.read(

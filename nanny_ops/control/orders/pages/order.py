@@ -6,6 +6,7 @@ from fastapi import Response
 
 from nanny_ops.control.activity import order_history
 from nanny_ops.control.activity.store import State
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.download import csv_file
 from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.db.database import Tx
@@ -30,6 +31,7 @@ PACKAGE_COLUMNS = ("name", "old_version", "version", "action", "security", "repo
 
 
 @router.get("/orders")
+@directory.page("Orders", "concepts#order", also="history")
 async def list_orders(
     visit: AsVisit, paging: Paging, kind: str = "", state: State = "", scans: bool = False
 ) -> Response:
@@ -41,6 +43,7 @@ async def list_orders(
 
 
 @router.get("/orders/{order_id}")
+@directory.page("Order", "outcomes")
 async def show_order(visit: AsVisit, order_id: str) -> Response:
     """Show an order while it runs, and its result."""
     order = await visit.control.database.read(lambda tx: order_service.get(tx, visit.person, order_id))
@@ -59,6 +62,7 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
 
 
 @router.get("/orders/{order_id}/packages.csv")
+@directory.action("Export the packages of a patch", "/console/orders?kind=patch", role="viewer", also="download csv")
 async def download_packages(visit: AsVisit, order_id: str) -> Response:
     """Download the packages that a patch has changed, or would change."""
     found = await order_api.get_order_as(visit.control, visit.person, order_id, "patch")
@@ -67,6 +71,7 @@ async def download_packages(visit: AsVisit, order_id: str) -> Response:
 
 
 @router.post("/orders/{order_id}/cancel")
+@directory.action("Cancel an order", "/console/orders?state=open")
 async def cancel_order(visit: AsVisit, order_id: str) -> Response:
     """Cancel an order."""
     await order_api.cancel_order_as(visit.control, visit.person, order_id)
@@ -74,6 +79,7 @@ async def cancel_order(visit: AsVisit, order_id: str) -> Response:
 
 
 @router.post("/reboots")
+@directory.action("Reboot a guest", "/console/guests")
 async def create_reboot(visit: AsVisit) -> Response:
     """Order a reboot, once however often its form is sent."""
     sent = await visit.request.form()

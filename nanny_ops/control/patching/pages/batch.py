@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal
 from fastapi import Form, Response
 
 from nanny_ops.control.activity import order_history
+from nanny_ops.control.console import directory, terms
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_search
@@ -28,6 +29,7 @@ RANK = {"running": 0, "failed": 1, "expired": 1}
 
 
 @router.get("")
+@directory.page("Batches", "patching#patch-many-guests")
 async def list_batches(visit: AsVisit, paging: Paging) -> Response:
     """Show batches, newest first."""
     return visit.render(
@@ -36,6 +38,7 @@ async def list_batches(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.post("")
+@directory.action("Patch guests, beginning with a dry run", "/console/guests", also="install updates check")
 async def create_dry_run(
     visit: AsVisit,
     query: Wanted,
@@ -54,6 +57,7 @@ async def create_dry_run(
 
 
 @router.get("/{batch_id}")
+@directory.page("Batch", "console#patch-guests")
 async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
     """Show a batch with its packages, and the progress of the order that has been running longest."""
 
@@ -63,8 +67,14 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
         shown = batches.to_response(batch, [(row.status, row.outcome, 1) for row in orders])
         running = [row for row in orders if row.status == "running"]
         protect, forecast = patch_review.propose_protection(tx, batch, orders, visit.now)
+        unfinished = [row for row in orders if not row.finished_at]
+        changed = [row for row in orders if row.status == "completed" and row.outcome != "nothing_to_do"]
         return {
             "batch": shown,
+            "ended": len(orders) - len(unfinished),
+            "open_names": [row.name for row in order_history.with_names(tx, unfinished[: terms.NAMED])],
+            "changed": len(changed),
+            "changed_names": [row.name for row in order_history.with_names(tx, changed[: terms.NAMED])],
             "protect": protect,
             "forecast": forecast,
             "unprotected": sum(map(bool, map(unprotected.cause_of, orders))),
@@ -84,6 +94,7 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
 
 
 @router.post("/{batch_id}/review")
+@directory.action("Patch as a dry run has shown", "/console/batches")
 async def review_batch(
     visit: AsVisit,
     batch_id: str,
@@ -110,6 +121,7 @@ async def review_batch(
 
 
 @router.post("/{batch_id}/cancel")
+@directory.action("Cancel a batch", "/console/batches")
 async def cancel_batch(visit: AsVisit, batch_id: str) -> Response:
     """Cancel the orders that have not ended."""
     await batch_api.cancel_patch_batch(batch_id, visit.person, visit.control)

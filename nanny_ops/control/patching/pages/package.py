@@ -5,7 +5,7 @@ from typing import Annotated
 from fastapi import Query, Response
 
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.control.console import shared_read
+from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import patch_status
@@ -19,6 +19,7 @@ Name = Annotated[str, Query(max_length=255)]
 
 
 @router.get("/updates")
+@directory.page("Updates", "console#find-the-targets-that-need-a-package", also="pending packages")
 async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: bool = False) -> Response:
     """Show the pending packages, security updates first."""
     pending = await shared_read.read(visit, "updates", lambda tx: package_store.count_pending(tx, visit.person.teams))
@@ -39,6 +40,7 @@ def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
 
 
 @router.get("/updates/package")
+@directory.page("Package", "console#find-the-targets-that-need-a-package")
 async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
     """Show where one package is pending; its name is in the query, since it may contain a slash."""
     wanted = package_store.PackageFilter(name=name, pending=True)
