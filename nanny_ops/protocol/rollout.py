@@ -40,6 +40,9 @@ class Ring:
     """
 
     name: Annotated[str, MaxLen(64)] = ""
+    #: Of the first ring: take those of its targets that have updates and the tag ``canary``; else one that has
+    #: updates, if possible without the tag ``prod`` and without HA.
+    canary: bool = False
     names: Words = field(default_factory=list)
     tags: Words = field(default_factory=list)
     percent: Annotated[int, Ge(1), Le(100)] | None = None
@@ -127,6 +130,8 @@ class PlannedTarget:
     #: The gap by the guest's disks and backups alone, if the plan's hash covers that instead of ``protection_gap``. The
     #: token of jobs is left out: it is unknown whenever an agent starts, which must not cost an approval.
     hashed_gap: str | None = None
+    #: Why it was chosen as the canary; else empty.
+    canary: str = ""
 
     def gap_in_hash(self) -> str:
         """Return the gap in protection that an approval is bound to."""

@@ -15,6 +15,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.careful import ANY_STORAGE
 from nanny_ops.protocol.example_address import WHY, is_example
 from nanny_ops.protocol.feature import FEATURES, HOOKS, PROBES, PROTECTION, PRUNE, QEMU, SCRIPT_OPTIONS, START_STOPPED
 from nanny_ops.protocol.patch import PatchRecord, script_argv
@@ -46,7 +47,7 @@ def check(tx: Tx, options: PatchOptions, target: str, team_id: str) -> None:
         raise ValidationFailed(
             "protect: a host has no snapshot or backup of its own; use none or prefer-snapshot.", field="protect"
         )
-    if options.backup_storage and not STORAGE.fullmatch(options.backup_storage):
+    if options.backup_storage not in {"", ANY_STORAGE} and not STORAGE.fullmatch(options.backup_storage):
         raise ValidationFailed("backup_storage: is not the name of a storage.", field="backup_storage")
     for place, hook in enumerate(options.hooks):
         if hook.script_url:

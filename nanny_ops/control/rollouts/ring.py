@@ -1,7 +1,7 @@
 """Rings: which targets each one takes, and when it has failed."""
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from math import ceil
@@ -25,6 +25,9 @@ def check(rings: Sequence[Ring]) -> None:
         field = f"rings.{number}"
         if reached == 100:
             raise ValidationFailed(f"{field}: the ring before takes all targets; give it a percentage.", field=field)
+        if ring.canary and (number or ring.percent is not None):
+            message = "only the first ring can be the canary, and it takes no percentage"
+            raise ValidationFailed(f"{field}.canary: {message}.", field=field)
         if ring.name and ring.name in {earlier.name for earlier in rings[:number]}:
             raise ValidationFailed(f"{field}: two rings are named '{ring.name}'; rename one.", field=field)
         if invalid := sorted(set(ring.accept).difference(ACCEPTABLE)):
@@ -33,35 +36,43 @@ def check(rings: Sequence[Ring]) -> None:
         if ring.percent is not None and ring.percent <= reached:
             message = f"percentages include the earlier rings, as in 10, 50, 100; write more than {reached}"
             raise ValidationFailed(f"{field}.percent: {message}.", field=field)
-        if not (ring.names or ring.tags):
+        if not (ring.names or ring.tags or ring.canary):
             reached = ring.percent or 100
 
 
 def divide(
-    rings: Sequence[Ring], targets: Sequence[Candidate], *, strict: bool = True, own: Collection[Place] = ()
+    rings: Sequence[Ring],
+    targets: Sequence[Candidate],
+    *,
+    strict: bool = True,
+    own: Collection[Place] = (),
+    canaries: Callable[[list[Candidate]], Collection[Place]] = lambda _: (),
 ) -> list[tuple[RingProgress, list[Candidate]]]:
     """Return the rings that have targets. With ``strict``, raises ValidationFailed if the canary ring has none.
 
-    The control plane's ``own`` guests get a last ring, unless they are all that the first ring has.
+    The control plane's ``own`` guests get a last ring, unless they are all that the first ring has. ``canaries`` chooses
+    among the targets of a ring with ``canary``.
     """
     own_targets, others = ([item for item in targets if (item.place in own) is mine] for mine in (True, False))
     if own_targets and any(_matches(rings[0] if rings else Ring(), target) for target in others):
-        found = divide(rings, others, strict=strict)
+        found = divide(rings, others, strict=strict, canaries=canaries)
         ring = Ring(name=OWN_RING, concurrency=1, accept=rings[-1].accept if rings else [])
         return [*found, (_progress(ring, len(own_targets)), own_targets)]
     # Not by node: a migration must not move a guest to another ring.
     left = sorted(
         targets, key=lambda item: (not item.guest, item.guest.vmid if item.guest else 0, item.name, item.place)
     )
-    last = (
-        replace(rings[-1], name="rest", names=[], tags=[], percent=None, bake_seconds=0) if rings else Ring(name="all")
-    )
+    last = Ring(name="all")
+    if rings:
+        last = replace(rings[-1], name="rest", canary=False, names=[], tags=[], percent=None, bake_seconds=0)
     found = []
     for number, ring in enumerate([*rings, last]):
         taken = [target for target in left if _matches(ring, target)]
         if strict and number == 0 and not taken:
             message = f"no selected target that runs matches {', '.join(ring.names + ring.tags)}; name another canary"
             raise ValidationFailed(f"rings.0: {message}.", field="rings.0")
+        if ring.canary and (chosen := canaries(taken)):
+            taken = [target for target in taken if target.place in chosen]
         if ring.percent is not None:
             del taken[max(0, ceil(len(targets) * ring.percent / 100) - (len(targets) - len(left))) :]
         if places := {target.place for target in taken}:
@@ -90,9 +101,13 @@ def _matches(ring: Ring, target: Candidate) -> bool:
     return by_name or any(tag.lower() in target.tags for tag in ring.tags)
 
 
+def _unnamed(ring: Ring) -> str:
+    return "canary" if ring.canary else f"{ring.percent or 100}%"
+
+
 def _progress(ring: Ring, size: int) -> RingProgress:
     return RingProgress(
-        name=ring.name or ",".join(ring.tags + ring.names)[:64] or f"{ring.percent or 100}%",
+        name=ring.name or ",".join(ring.tags + ring.names)[:64] or _unnamed(ring),
         concurrency=ring.concurrency,
         bake_seconds=ring.bake_seconds,
         error_budget=max(ring.max_failures, size * ring.max_failure_percent // 100),

@@ -56,7 +56,7 @@ Definition = Annotated[WindowDefinition, Body(openapi_examples=EXAMPLES)]
 @router.post("", status_code=201, responses=REFUSED)
 async def create_window(body: Definition, person: AsPerson, control: Control, response: Response) -> Window:
     """Create a window; needs the role operator."""
-    new = await _read(control, person, body)
+    new = await read_definition(control, person, body)
     created = await control.database.write(
         lambda tx: window_service.create(tx, person, new.window, control.clock(), new.calendars)
     )
@@ -67,7 +67,7 @@ async def create_window(body: Definition, person: AsPerson, control: Control, re
 @router.post("/preview", responses=REFUSED)
 async def preview_new_window(body: Definition, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
     """Check a window without storing it, and show its next occurrences; needs the role operator."""
-    found = await _read(control, person, body)
+    found = await read_definition(control, person, body)
     return await compute(person.id, lambda: window_service.preview(found, control.clock(), count))
 
 
@@ -98,7 +98,7 @@ async def preview_window(window_id: Key, person: AsPerson, control: Control, cou
 @router.put("/{window_id}", responses=REFUSED)
 async def replace_window(window_id: Key, body: Definition, person: AsPerson, control: Control) -> Window:
     """Replace the whole definition of a window, with effect on an open occurrence; needs the role operator."""
-    new = await _read(control, person, body, window_id)
+    new = await read_definition(control, person, body, window_id)
     changed = await control.database.write(
         lambda tx: window_service.change(
             tx, person, window_id, new.window, control.clock(), new.calendars, check=conflict.check_window
@@ -113,7 +113,7 @@ async def delete_window(window_id: Key, person: AsPerson, control: Control) -> N
     await control.database.write(lambda tx: window_service.remove(tx, person, window_id, control.clock()))
 
 
-async def _read(control: State, person: Person, body: WindowRequest, key: str = "") -> Occurrences:
+async def read_definition(control: State, person: Person, body: WindowRequest, key: str = "") -> Occurrences:
     """Check a definition and read its calendars, outside the writer; nothing is fetched without the role."""
     now, stored = control.clock(), []
     if key:

@@ -1,0 +1,53 @@
+"""The defaults named ``careful``: those of a schedule with its own time, of ``patch GUEST``, and of the console.
+
+They fill in what a request leaves out, and the result is stored. So a later release changes no stored schedule.
+"""
+
+from collections.abc import Mapping
+from copy import deepcopy
+from typing import Any
+
+#: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
+ANY_STORAGE = "@auto"
+#: Fields of ``PatchTerms``. Old snapshots are pruned by the settings of the control plane, as after any patch.
+POLICY: dict[str, Any] = {
+    "mode": "apply",
+    "protect": "prefer-snapshot",
+    "backup_storage": ANY_STORAGE,
+    "probes": [{"kind": "services"}],
+}
+#: Further fields of ``RolloutTerms``. The last ring has an error budget, since a halt also stops all later nights:
+#: one guest that is rolled back should not leave the others without their updates.
+ROLLOUT: dict[str, Any] = {
+    "reboot": "if-required",
+    "rings": [
+        {"name": "canary", "canary": True},
+        {"name": "rest", "max_failures": 1, "max_failure_percent": 20},
+    ],
+}
+#: The length of a night whose request gives none.
+NIGHT_SECONDS = 4 * 3600
+
+
+def policy(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of ``PatchTerms``: the given ones, and the defaults that go with them."""
+    found = deepcopy(POLICY) | dict(given)
+    if "backup_storage" not in given and found["protect"] in ("none", "require-snapshot"):
+        del found["backup_storage"]
+    if isinstance(probes := given.get("probes"), list) and probes:  # a further probe must not make it less safe
+        found["probes"] = [*probes, *(probe for probe in deepcopy(POLICY["probes"]) if probe not in probes)]
+    return found
+
+
+def terms(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a rollout or schedule: the given ones, and the defaults that go with them.
+
+    Without a selection it takes all guests.
+    """
+    found = deepcopy(ROLLOUT) | dict(given) | {"policy": policy(given.get("policy", {}))}
+    offline, maintenance = given.get("offline"), given.get("maintenance") is not None
+    if "reboot" not in given and (offline or found["policy"]["mode"] != "apply"):
+        del found["reboot"]
+    if "rings" not in given and (offline or maintenance):
+        del found["rings"]
+    return found if "select" in given else {"all": True} | found

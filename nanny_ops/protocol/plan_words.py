@@ -1,0 +1,103 @@
+"""The plan of a rollout in plain words: what happens to which target, and which of them cannot be protected."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+
+from nanny_ops.protocol import duration
+from nanny_ops.protocol.plural import counted
+from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutTerms
+
+#: Names in one sentence, and sentences about targets that are unprotected or left out.
+MAX_NAMES, MAX_REASONS = 12, 10
+UNPROTECTED = "Cannot be protected"
+_LEFT_OUT = {"excluded": "Excluded.", "stopped": "Not running."}
+
+
+def describe(plan: RolloutPlan) -> list[str]:
+    """Return what a plan does, as short paragraphs in the order in which it happens."""
+    targets = [target for ring in plan.rings for target in ring.targets]
+    lines = [_ring(plan, ring) for ring in plan.rings]
+    if plan.request.policy.mode == "apply":
+        lines += [*_protection(plan.request, targets), *_steps(plan.request, targets)]
+    else:
+        lines.append("This is a dry run: it lists the updates and installs nothing.")
+    left_out = [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in plan.skipped if item.why != "template"]
+    return [*lines, *_by_reason("Left out", left_out)]
+
+
+def unsaid(warnings: Iterable[str], described: Sequence[str]) -> list[str]:
+    """Return the warnings of a forecast, each ``names: text``, that a description does not contain."""
+    return [text for text in warnings if not any(line.endswith(text.split(": ", 1)[-1]) for line in described)]
+
+
+def join(names: Iterable[str]) -> str:
+    """Return names as ``a, b and c``; of many, the first ones and the number of the others."""
+    listed = list(names)
+    if len(listed) > MAX_NAMES:
+        listed[MAX_NAMES - 1 :] = [f"{len(listed) - MAX_NAMES + 1} more"]
+    return " and ".join(filter(None, (", ".join(listed[:-1]), *listed[-1:])))
+
+
+def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
+    is_last, size, why = ring is plan.rings[-1], len(ring.targets), ring.targets[0].canary
+    done = "Patched" if plan.request.policy.mode == "apply" else "Checked"
+    place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
+    how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
+    parts = [f"{done}{place}{how}: {join(map(_with_updates, ring.targets))}.", why]
+    if ring.error_budget and ring.error_budget < size:
+        parts.append(f"The work halts if more than {counted(ring.error_budget, 'of them fails', 'of them fail')}.")
+    elif not ring.error_budget and (size > 1 or not is_last):
+        parts.append(f"The work halts if {'it' if size == 1 else 'one of them'} fails.")
+    if ring.bake_seconds:
+        parts.append(f"A wait of {duration.write(ring.bake_seconds)} follows.")
+    return " ".join(filter(None, parts))
+
+
+def _with_updates(target: PlannedTarget) -> str:
+    if not target.packages:
+        return f"{target.name} ({'updates unknown' if target.packages is None else 'no updates at present'})"
+    security = sum(bool(package.security) for package in target.packages)
+    return f"{target.name} ({counted(len(target.packages), 'update')}{f', {security} for security' * bool(security)})"
+
+
+def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    if terms.policy.protect == "none":
+        yield "No snapshot or backup is made, so a patch cannot be undone."
+        return
+    if names := join(target.name for target in targets if target.protection == "snapshot"):
+        yield f"Protected by a snapshot: {names}."
+    if names := join(target.name for target in targets if target.protection == "backup"):
+        yield f"Protected by a backup, which is not restored automatically: {names}."
+    bare = [(target.protection_gap, target.name) for target in targets if target.protection == "none"]
+    yield from _by_reason(UNPROTECTED, bare)
+
+
+def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    policy, snapshots = terms.policy, any(target.protection == "snapshot" for target in targets)
+    if policy.security_only:
+        yield "Only security updates are installed."
+    if policy.probes or any(hook.stage == "post" for hook in policy.hooks):
+        only_services = not policy.hooks and all(probe.kind == "services" for probe in policy.probes)
+        failure = "a service or port that ran before the patch is gone" if only_services else "a health check fails"
+        undone = snapshots and policy.rollback == "auto"
+        yield f"If {failure} afterwards, {'a guest with a snapshot is rolled back' if undone else 'the patch fails'}."
+    else:
+        yield "No probe checks the health after the patch, so nothing is rolled back."
+    expected = join(target.name for target in targets if target.reboot == "yes")
+    yield {
+        "never": "Nothing is rebooted.",
+        "always": "A reboot follows each patch.",
+        "if-required": f"A reboot follows where the updates require it{f', probably on {expected}' * bool(expected)}.",
+    }[terms.reboot]
+    if snapshots and policy.snapshot_keep and policy.snapshot_max_age_hours:
+        yield f"The snapshot of a successful patch is removed after {counted(policy.snapshot_max_age_hours, 'hour')}."
+
+
+def _by_reason(label: str, reasons: Iterable[tuple[str, str]]) -> Iterator[str]:
+    names: dict[str, list[str]] = {}
+    for reason, name in reasons:
+        names.setdefault(reason, []).append(name)
+    for reason, some in islice(names.items(), MAX_REASONS):
+        yield f"{label}: {join(some)}. {reason}"
+    if others := [name for some in islice(names.values(), MAX_REASONS, None) for name in some]:
+        yield f"{label}, for other reasons: {join(others)}."
