@@ -17,6 +17,8 @@ SIGN_IN = frozenset(
         "/api/auth/token",
         "/api/auth/refresh",
         "/api/auth/dev_login",
+        "/api/auth/second-factor",
+        "/api/auth/second-factor/key",
     }
 )
 PUBLIC = frozenset({"/health", "/health/ready", "/metrics", "/api/health", "/api/config", "/api/auth/config"}) | SIGN_IN

@@ -29,11 +29,11 @@ OWNER, AGENT, AGENTS = {"operator"}, {"agent"}, {"agent", "other agent"}
 STRANGERS = {"stranger", "stranger's agent"}
 #: Routes that need no credential or take it in their own way; other tests have them. They must still show nothing.
 PUBLIC = (
-    r"^(/|/ws|/metrics|(/api)?/health.*|/api/config|/api/realtime|/console/(static.*|sign-in|{path:path}))$"
-    r"|^/api/auth/(login|token|refresh|config|dev_login|callback)$"
+    r"^(/|/ws|/metrics|(/api)?/health.*|/api/config|/api/realtime|/console/(static.*|sign-in.*|{path:path}))$"
+    r"|^/api/auth/(login|token|refresh|config|dev_login|callback|second-factor(/key)?)$"
 )
-#: Routes that concern only the caller's own session; signing out would end the walk.
-OWN_SESSION = r"/(logout|sign-out|theme|console/scope)$"
+#: Routes that concern only the caller's own session or second factor; signing out would end the walk.
+OWN_SESSION = r"/second-factor|/(logout|sign-out|theme|console/scope)$"
 #: Who may, by the first pattern that a path has.
 READS = {
     "/ws/stats": ROOT,
