@@ -23,7 +23,7 @@ import httpx
 
 from nanny_ops.diagnosis.catalogue.entry import entries
 from nanny_ops.errors import MachineError, NannyError
-from nanny_ops.lab import cleanup, demo_tour, lxc
+from nanny_ops.lab import cleanup, demo_maintenance, demo_tour, lxc
 from nanny_ops.lab.child_process import Children, nursery, show
 from nanny_ops.lab.demo_guest import prepared_image
 from nanny_ops.lab.fleet import LabPlan, draw_guests
@@ -85,13 +85,14 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="./run demo", description="See an order run in a container.")
     parser.add_argument("--once", action="store_true", help="End after the result.")
     parser.add_argument("--port", type=int, default=8000, help="Port of the control plane; the next free one if taken.")
+    parser.add_argument("--maintenance", action="store_true", help="Show a node maintenance on simulated nodes.")
     options = parser.parse_args(argv)
     signal.signal(signal.SIGTERM, _interrupt)
     logging.basicConfig(format="     %(message)s", level=logging.INFO, stream=sys.stdout)
     logging.getLogger("httpx").setLevel(logging.WARNING)
     home = Path(tempfile.mkdtemp(prefix="nanny-demo-"))
     try:
-        _run(home, once=options.once, port=options.port)
+        (_run_maintenance if options.maintenance else _run)(home, once=options.once, port=options.port)
     except KeyboardInterrupt:
         print("\nEnding; everything the demo made is being removed.", flush=True)
     except (NannyError, httpx.HTTPError) as error:
@@ -132,7 +133,22 @@ def _run(home: Path, *, once: bool, port: int) -> None:
         if not once:
             _print("Checking the other containers for updates, for the console")
             demo_tour.prepare_question(stage.http, lab)
-            _wait_for_interrupt(stage, vmid, demo.children, demo_tour.prepare(stage.http, lab))
+            _wait_for_interrupt(stage, _commands(stage, vmid), demo.children, demo_tour.prepare(stage.http, lab))
+
+
+def _run_maintenance(home: Path, *, once: bool, port: int) -> None:
+    logging.getLogger().setLevel(logging.ERROR)  # the agents run in this process, and would log each tick
+    with nursery(home) as children:
+        _print("Starting the control plane (SQLite, one process)")
+        stage = _control_plane(home, Path(sys.executable).parent, children, port, {})
+        _print("Starting three SIMULATED nodes with their agents; this machine is neither patched nor rebooted")
+        with contextlib.closing(stage.http), demo_maintenance.running(stage.http, home):
+            if not once:
+                _wait_for_interrupt(stage, demo_maintenance.COMMANDS, children, demo_maintenance.TOUR)
+            for command in demo_maintenance.COMMANDS:
+                print(f"\n$ {command}", flush=True)
+                if show([str(stage.programs / "nanny-ops"), *command.split()[1:]], stage.operator, 10 * TIMEOUT):
+                    raise MachineError(f"'{command}' did not end well")
 
 
 def _plan() -> LabPlan:
@@ -290,20 +306,27 @@ def _order(stage: Stage, vmid: int, mode: str) -> None:
         raise MachineError(f"the {mode} did not end well: {newest['status']}, {newest['outcome']}: {newest['reason']}")
 
 
-def _wait_for_interrupt(stage: Stage, vmid: int, children: Children, tour: str) -> None:
+def _commands(stage: Stage, vmid: int) -> list[str]:
+    return [
+        "nanny-ops agent list",
+        "nanny-ops guest list",
+        "nanny-ops patch list",
+        f"nanny-ops patch run --guest {vmid} --dry-run --watch",
+        f'nanny-ops investigate {vmid} "Why is this container slow?" --watch',
+        f'nanny-ops ask "{demo_tour.QUESTION}"',
+        f"curl -s {stage.url}/openapi.json",
+    ]
+
+
+def _wait_for_interrupt(stage: Stage, commands: Sequence[str], children: Children, tour: str) -> NoReturn:
+    lines = "\n  ".join(commands)
     print(
         f"""
 The demo stays up until Ctrl-C. Try in another terminal:
 
   export PATH={stage.programs}:$PATH NANNY_URL={stage.url}
   nanny-ops login --email {EMAIL}
-  nanny-ops agent list
-  nanny-ops guest list
-  nanny-ops patch list
-  nanny-ops patch run --guest {vmid} --dry-run --watch
-  nanny-ops investigate {vmid} "Why is this container slow?" --watch
-  nanny-ops ask "{demo_tour.QUESTION}"
-  curl -s {stage.url}/openapi.json
+  {lines}
 
 Or open the console in a browser:
 
