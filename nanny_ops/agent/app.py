@@ -265,18 +265,15 @@ class _Session:
         policy_file = policy.find(settings.policy_file)
         rules = policy.load(policy_file)
         trust = make_trust(settings, dependencies, self._client, rules)
-        tokens: Tokens | StaticToken
-        if static is None:
-            post = make_anonymous_post(self._client)
-            tokens = Tokens(TokenStore(settings.token_path), post, dependencies.now, trust.learn)
-        else:
+        if static is not None:
             static.on_response(trust.learn)
-            tokens = static
+        post = make_anonymous_post(self._client)
+        tokens = static or Tokens(TokenStore(settings.token_path), post, dependencies.now, trust.learn)
         self._client.tokens = self.tokens = tokens
         trust.refresh = self._refresh
-        access, note = proxmox_access(settings, facts), StatusFile(settings.state_dir, dependencies.now, PROXMOX).note
+        access, reading = proxmox_access(settings, facts), StatusFile(settings.state_dir, dependencies.now, PROXMOX)
         if access is None:
-            note(UNREADABLE if facts.proxmox else NO_NODE)
+            reading.note(UNREADABLE if facts.proxmox else NO_NODE)
         context = Context(
             client=self._client,
             machine=dependencies.machine,
@@ -287,7 +284,7 @@ class _Session:
             policy_file=policy_file,
             trust=trust,
             proxmox=access,
-            proxmox_read=note,
+            proxmox_read=reading.note,
             process=dependencies.process,
         )
         self._trial = partial(watch, context.machine, dependencies.process, self._client.connected, dependencies.sleep)
@@ -297,7 +294,13 @@ class _Session:
         self._collectors = collectors = [collector(context) for collector in COLLECTORS]
         self._schedule = offline_schedule.OfflineScheduler(context, db, self._worker, settings)
         users: list[PolicyConsumer] = [self._worker, self._schedule, *collectors]
-        self._policy = PolicyWatch(context, settings.policy_file, users, helper=bool(settings.helper_socket))
+        self._policy = PolicyWatch(
+            context,
+            settings.policy_file,
+            users,
+            helper=bool(settings.helper_socket),
+            proxmox_error=lambda: reading.failure if access or facts.proxmox else "",
+        )
         self._link = Link(
             self._client,
             self._policy.wrap_receiver(self._worker.submit),

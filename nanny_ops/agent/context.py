@@ -29,6 +29,8 @@ class Context:
     policy_file: str = ""
     #: None until it has been read.
     job_token: JobToken | None = None
+    #: Why nothing of Proxmox VE is read, as it is reported with the policy.
+    proxmox_error: str = ""
     #: None if Proxmox VE is not read.
     proxmox: ProxmoxAccess | None = None
     #: Called after each reading of Proxmox VE with what could not be read and why; empty if all was read.

@@ -49,9 +49,13 @@ class PolicyWatch:
         clock: Callable[[], float] = time.time,
         *,
         helper: bool = False,
+        proxmox_error: Callable[[], str] = lambda: "",
     ) -> None:
-        """Store the context, the configured path, the components to notify, and whether a helper starts the jobs."""
-        self._helper, self._token_due = helper, 0.0
+        """Store the context, the configured path, the components to notify, and whether a helper starts the jobs.
+
+        ``proxmox_error`` returns why nothing of Proxmox VE is read.
+        """
+        self._helper, self._token_due, self._proxmox_error = helper, 0.0, proxmox_error
         _warn(context.policy)
         self._context, self._named, self._users, self._clock = context, named, users, clock
         self._mark, _ = _stat(context.policy_file)
@@ -127,6 +131,9 @@ class PolicyWatch:
             # An order may be waiting for a changed policy, so the token is then read in the next round.
             if not self.refresh() and self._clock() >= self._token_due:
                 await self._refresh_token()
+            if (failure := self._proxmox_error()) != self._context.proxmox_error:
+                self._context, self._reported = replace(self._context, proxmox_error=failure), False
+                self._renew("metrics")
             if not self._reported:
                 await self._report()
 
@@ -162,7 +169,8 @@ class PolicyWatch:
             await asyncio.sleep(min(SETTLED, max(0.0, changed + SETTLED - self._clock())))
 
     async def _report(self) -> None:
-        report = policy.report(self._context.policy, self._context.policy_file, self._context.job_token)
+        context = self._context
+        report = policy.report(context.policy, context.policy_file, context.job_token, context.proxmox_error)
         try:
             await self._context.client.request("POST", PATH, body=report, tries=1, waits=False)
         except Rejected as error:

@@ -31,9 +31,12 @@ class StatusFile:
         """Start without a known state."""
         self._path, self._now = state_dir / name, now
         self._known: str | None = None
+        #: Why nothing works at present; empty if all or a part does.
+        self.failure = ""
 
     def note(self, reason: str, *, partial: bool = False) -> None:
         """Record a problem, or an empty string for none; ``partial`` means that the rest works."""
+        self.failure = "" if partial else reason[:MAX_REASON]
         if reason == self._known:
             return
         self._known = reason

@@ -46,6 +46,8 @@ class Policy:
     operations: frozenset[str] = USUAL_OPERATIONS
     modes: frozenset[str] | None = None
     targets: frozenset[str] | None = None
+    #: The targets that get only dry runs and investigations.
+    read_only: frozenset[str] = frozenset()
     scripts: frozenset[str] | None = None
     commands: frozenset[str] | None = None
     signatures: str = ""
@@ -69,7 +71,7 @@ class Policy:
             return _no_operation(PATCH)
         if self.modes is not None and mode not in self.modes:
             return f"The local policy does not allow the mode {mode}."
-        forbidden = self._refuses_target(target)
+        forbidden = self._refuses_target(target, changes=mode != "dry-run")
         if not forbidden and self.scripts is not None and sha256 not in self.scripts:
             return f"The local policy does not allow the script with SHA-256 {sha256}."
         return forbidden
@@ -79,25 +81,29 @@ class Policy:
 
         :meth:`refuses_time` checks the time.
         """
-        return self._refuses_target(target) if operation in self.operations else _no_operation(operation)
+        if operation not in self.operations:
+            return _no_operation(operation)
+        return self._refuses_target(target, changes=operation != INVESTIGATION)
 
     def refuses_drain(self, spec: DrainSpec, now: datetime) -> str:
         """Return why a drain order is forbidden; ``times`` never keep guests from coming back."""
         forbidden = self.refuses_operation("drain", HOST)
         if forbidden or spec.action != "evacuate":
             return forbidden
-        guests = (self._refuses_target(str(vmid)) for vmid in spec.guests)
+        guests = (self._refuses_target(str(vmid), changes=True) for vmid in spec.guests)
         return next(filter(None, guests), "") or self.refuses_time(now, dry_run=False)
 
     def refuses_command(self, name: str, target: str) -> str:
         """Return the reason why a command of the catalogue may not be read; empty when it may."""
         if self.commands is not None and name not in self.commands:
             return f"The local policy does not allow the command {name}."
-        return self._refuses_target(target)
+        return self._refuses_target(target, changes=False)
 
-    def _refuses_target(self, target: str) -> str:
+    def _refuses_target(self, target: str, *, changes: bool) -> str:
         if self.targets is not None and target not in self.targets:
             return f"The local policy does not allow the target {target}."
+        if changes and target in self.read_only:
+            return f"The local policy does not allow changes of the target {target}."
         return ""
 
     def refuses_time(self, now: datetime, *, dry_run: bool) -> str:
@@ -143,13 +149,14 @@ def load(path: str) -> Policy:
     return Policy(**values, warning="" if text_file.decode(content).strip() else EMPTY)
 
 
-def report(policy: Policy, path: str, job_token: JobToken | None = None) -> PolicyReport:
+def report(policy: Policy, path: str, job_token: JobToken | None = None, proxmox_error: str = "") -> PolicyReport:
     """Return a policy as it is reported."""
     return PolicyReport(
         file=path,
         operations=sorted(policy.operations),
         modes=_sorted(policy.modes),
         targets=_sorted(policy.targets),
+        read_only=sorted(policy.read_only),
         scripts=_sorted(policy.scripts),
         commands=_sorted(policy.commands),
         signatures=policy.signatures or ANY_KEY,
@@ -160,6 +167,7 @@ def report(policy: Policy, path: str, job_token: JobToken | None = None) -> Poli
         offline_windows=policy.offline_windows,
         warning=policy.warning,
         job_token=job_token,
+        proxmox_error=proxmox_error,
     )
 
 
@@ -227,6 +235,7 @@ def _strings(path: str, key: str, value: Any) -> frozenset[str]:
     return words
 
 
+_TARGET = (re.compile(f"{HOST}|[1-9][0-9]{{0,8}}"), f'"{HOST}" or the number of a guest')
 #: Valid entries of each list. An entry that can never match would forbid what the owner meant to allow.
 _SHAPES = {
     "operations": (
@@ -235,7 +244,8 @@ _SHAPES = {
     ),
     "commands": (re.compile("[a-z][a-z0-9_-]{0,63}"), "names that 'nanny-agent policy show --commands' lists"),
     "modes": (re.compile("dry-run|apply"), '"dry-run" or "apply"'),
-    "targets": (re.compile(f"{HOST}|[1-9][0-9]{{0,8}}"), f'"{HOST}" or the number of a guest'),
+    "targets": _TARGET,
+    "read_only": _TARGET,
     "scripts": (re.compile("[0-9a-f]{64}"), "the SHA-256 of a script, in hex"),
 }
 _READERS: dict[str, Callable[[str, str, Any], Any]] = {

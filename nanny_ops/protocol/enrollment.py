@@ -14,6 +14,8 @@ USER_CODE_LENGTH = 8
 DEVICE_CODE_LIFETIME = 600
 #: Initial polling interval in seconds.
 POLL_INTERVAL = 5
+#: The condition of an agent that reports, but cannot read Proxmox VE or lacks a privilege.
+LIMITED = "limited"
 #: Lifetime of an access token in seconds.
 ACCESS_TOKEN_LIFETIME = 3600
 
@@ -141,8 +143,26 @@ class TokenFile:
 
 
 @dataclass(frozen=True, kw_only=True)
+class AgentProblem:
+    """What an agent cannot read or do, and the command that mends it on its node; empty if a join line does."""
+
+    text: str
+    command: str
+
+    @property
+    def advice(self) -> str:
+        """Return the remedy as a sentence."""
+        return (
+            f"Run this on its node: {self.command}" if self.command else "Run the line of 'nanny-ops join' on its node."
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
 class AgentStatus:
-    """The response to ``GET /api/agent/{agent_id}``."""
+    """The response to ``GET /api/agent/{agent_id}``.
+
+    ``health_status`` says only whether the agent reports. It is well if it also has no ``problems``.
+    """
 
     agent_id: str
     hostname: str
@@ -155,6 +175,14 @@ class AgentStatus:
     #: Whether two machines use the identity of this agent, and when that was detected.
     duplicate_identity: bool = False
     duplicate_identity_since: str | None = None
+    problems: list[AgentProblem] = field(default_factory=list)
+
+    @property
+    def condition(self) -> str:
+        """Return the word that people are shown: ``revoked``, ``limited`` if it has problems, or its health."""
+        if self.status == "revoked":
+            return self.status
+        return LIMITED if self.problems and self.health_status == "healthy" else self.health_status
 
 
 #: Seconds without a report after which an agent is stale, and after which it is offline.

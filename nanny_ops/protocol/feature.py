@@ -49,6 +49,9 @@ GUARDED_DRAIN = "guarded-drain"
 #: Reports its policy and its permissions in Proxmox VE again on request.
 QUESTIONS = "questions"
 
+#: Has the command ``join``, which waits for the first checks of its targets.
+JOIN = "join"
+
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
     SCRIPT_OPTIONS: "dist_upgrade, autoremove, conffiles, lock_timeout_seconds and repair",
@@ -66,6 +69,7 @@ FEATURES: dict[str, str] = {
     DRAIN: "node maintenance",
     GUARDED_DRAIN: "targets and downtime of HA guests, and stopped guests with onboot, in a node maintenance",
     QUESTIONS: "nothing; changes are reported sooner",
+    JOIN: "nothing; the first checks for updates start at once",
 }
 
 #: What the agent reports with every host reading: all kinds of orders and the other features. Add new ones here.
@@ -81,4 +85,5 @@ ANNOUNCED: tuple[str, ...] = (
     QEMU,
     GUARDED_DRAIN,
     QUESTIONS,
+    JOIN,
 )

@@ -49,6 +49,8 @@ class PolicyReport:
     operations: Words | None = None
     modes: Words | None = None
     targets: Words | None = None
+    #: The targets that get only dry runs and investigations.
+    read_only: Words = field(default_factory=list)
     scripts: Words | None = None
     commands: Words | None = None
     signatures: Annotated[str, MaxLen(64)] = ""
@@ -61,3 +63,5 @@ class PolicyReport:
     warning: Annotated[str, MaxLen(1024)] = ""
     #: Null if the agent does not report it.
     job_token: JobToken | None = None
+    #: Why the agent reads nothing of Proxmox VE, although it is on a node or has been given one.
+    proxmox_error: Annotated[str, MaxLen(1024)] = ""

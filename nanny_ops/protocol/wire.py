@@ -28,6 +28,7 @@ from nanny_ops.protocol.investigation import (
     InvestigationStep,
     InvestigationTurn,
 )
+from nanny_ops.protocol.join import JoinLine, JoinProgress, JoinRequest
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceRequest
 from nanny_ops.protocol.metrics import Accepted, SystemMetrics
 from nanny_ops.protocol.offline_schedule import OfflineSchedule, OfflineScheduleRequest, OfflineStart, SignedSchedule
@@ -130,6 +131,7 @@ REQUESTS = (
     UpdateRequest,
     PruneRequest,
     EnrollmentTokenRequest,
+    JoinRequest,
     TokenRequest,
     UserRequest,
     TeamRequest,
@@ -176,6 +178,8 @@ ANSWERS = (
     AgentStatus,
     Agent,
     AgentDetail,
+    JoinLine,
+    JoinProgress,
     Accepted,
     InventoryAnswer,
     AckAnswer,

@@ -33,7 +33,8 @@ class Metrics:
 
     def renew(self, context: Context) -> None:
         """Report another policy from now on."""
-        self._policy, self._readings = policy.report(context.policy, context.policy_file, context.job_token), 0
+        self._policy = policy.report(context.policy, context.policy_file, context.job_token, context.proxmox_error)
+        self._readings = 0
 
     def resend(self) -> None:
         """Report the policy with the next reading."""

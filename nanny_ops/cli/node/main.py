@@ -45,6 +45,7 @@ from nanny_ops.agent.settings import (
 from nanny_ops.agent.static_token import FixedToken
 from nanny_ops.agent.trust import pin
 from nanny_ops.cli.node.helper import pin_helper_keys
+from nanny_ops.cli.node.join.options import add_options
 from nanny_ops.cli.node.policy import add_question, show_policy
 from nanny_ops.cli.node.restart import Restart
 from nanny_ops.cli.node.self_test import self_test
@@ -110,6 +111,10 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
             short = ("--token-file",) if (name, row.name) == ("register", "enrollment_token_file") else ()
             text = f"{row.help} ({row.env})"
             command.add_argument(row.flag, *short, dest=row.name, metavar=row.kind.upper(), help=text)
+    _add_own_flags(command, name)
+
+
+def _add_own_flags(command: argparse.ArgumentParser, name: str) -> None:
     if name == "trust":
         add_keys(command)
     if name == "register":
@@ -118,6 +123,8 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
     if name in {"register", "trust"}:
         text = "Settings file of the privileged helper; used to pin its keys as root."
         command.add_argument("--helper-config", metavar="FILE", help=text)
+    if name in {"join", "leave"}:
+        add_options(command, name)
     if name == "policy":
         add_question(command)
     if name == "diagnose":
@@ -153,7 +160,7 @@ def _run(arguments: list[str], environ: Mapping[str, str]) -> int:
     flags = {name: value for name, value in vars(options).items() if name in names and value is not None}
     if options.command in USE_DAEMON_SECRETS and os.access(CREDENTIAL_STORE, os.R_OK):
         environ = {CREDENTIALS_ENV: str(CREDENTIAL_STORE), **environ}
-    settings = load(flags, environ, needs_url=options.command not in {"diagnose", "policy", "trust"})
+    settings = load(flags, environ, needs_url=options.command not in {"diagnose", "leave", "policy", "trust"})
     _log_to_stderr(settings.log_level if options.command == "run" else "warning")
     machine = _machine(settings)
     try:
@@ -363,8 +370,22 @@ def _diagnose(settings: Settings, dependencies: Dependencies, options: argparse.
     return diagnose(options)
 
 
+def _join(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
+    from nanny_ops.cli.node.join.join import join  # the daemon does not need it in its memory
+
+    return join(settings, dependencies, options)
+
+
+def _leave(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
+    from nanny_ops.cli.node.join.leave import leave  # the daemon does not need it in its memory
+
+    return leave(settings, dependencies, options)
+
+
 Command = Callable[[Settings, Dependencies, argparse.Namespace], int]
 COMMANDS: dict[str, tuple[Command, str]] = {
+    "join": (_join, "Create what this node's agent lacks: roles, tokens and policy; shows the changes first."),
+    "leave": (_leave, "Undo the join line: revoke the agent, and remove its tokens, roles and package."),
     "register": (
         _register,
         "Register this machine with the control plane, by a user's approval or an enrolment token.",

@@ -19,6 +19,8 @@ from nanny_ops.protocol.operation import Kind, parse_vmid
 
 #: Placeholder for a script that is not named; it matches no list of scripts.
 ANY_SCRIPT = "-"
+#: Fields of a reported policy that are not from its file.
+_OF_ACCESS = frozenset({"job_token", "proxmox_error"})
 
 
 def add_question(command: argparse.ArgumentParser) -> None:
@@ -136,7 +138,7 @@ def _described(policy: Policy, path: str, dependencies: Dependencies) -> dict[st
     changes = patches or bool(policy.operations - {PATCH, INVESTIGATION})
     change = times.change(now) if changes and times is not None else None
     return {
-        **{name: value for name, value in asdict(report(policy, path)).items() if name != "job_token"},
+        **{name: value for name, value in asdict(report(policy, path)).items() if name not in _OF_ACCESS},
         "changes_allowed_now": changes and (times is None or times.allow(now)),
         "until": stamp(change) if change is not None else None,
     }
@@ -146,6 +148,7 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
     rows = [("file", found["file"] or "none: only readings and dry runs are allowed")]
     lists = ("operations", "modes", "targets", "scripts", "commands")
     rows += [(name, "all" if found[name] is None else ", ".join(found[name]) or "none") for name in lists]
+    rows += [("read only", ", ".join(found["read_only"]))] if policy.read_only else []
     rows.append(("signatures", f"{found['signatures']}, {found['threshold']} needed"))
     rows.append(("times", "always" if policy.times is None else str(policy.times)))
     if policy.times is not None:

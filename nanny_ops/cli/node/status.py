@@ -35,7 +35,8 @@ from nanny_ops.machine.policy import find as find_policy
 from nanny_ops.machine.policy import load as load_policy
 from nanny_ops.machine.trusted_keys import read_local, usable
 from nanny_ops.machine.verbs import DescribeHelper
-from nanny_ops.protocol.enrollment import AgentStatus, TokenFile
+from nanny_ops.protocol.enrollment import LIMITED, AgentStatus, TokenFile
+from nanny_ops.protocol.package_list import plain
 
 #: Seconds that ``status`` waits for the control plane in all.
 STATUS_DEADLINE = 5.0
@@ -139,8 +140,11 @@ async def _health(client: ApiClient, agent_id: str) -> dict[str, Any]:
         return {"health": "unknown", "reason": error.message, "exit_code": 1}
     except NannyError as error:
         return {"health": error.code, "reason": error.message, "exit_code": exit_code(error)}
-    revoked = status.status == "revoked"
-    return {"health": "revoked" if revoked else status.health_status, "reason": "", "exit_code": 4 if revoked else 0}
+    revoked, problems = status.status == "revoked", [f"{found.text} {found.advice}" for found in status.problems]
+    health = "revoked" if revoked else status.health_status
+    return {"health": health, "reason": "", "exit_code": 4 if revoked else 0} | (
+        {"problems": problems} if problems else {}
+    )
 
 
 def proxmox_state(settings: Settings, environ: Mapping[str, str]) -> dict[str, Any]:
@@ -217,7 +221,10 @@ def _helper_rows(found: Mapping[str, Any] | None) -> list[tuple[str, str]]:
 
 
 def _table(found: Mapping[str, Any]) -> str:
-    rows = [("control plane", found["control_plane"]), ("agent", found["agent_id"]), ("health", found["health"])]
+    problems = found.get("problems", ())
+    health = LIMITED if problems and found["health"] == "healthy" else found["health"]
+    rows = [("control plane", found["control_plane"]), ("agent", found["agent_id"]), ("health", health)]
+    rows += [("", plain(problem)) for problem in problems]
     if found["reason"]:
         rows.append(("", found["reason"]))
     rows.append(("token", found["token"]))

@@ -59,6 +59,8 @@ def require_allowed(
             for script in scripts
         ),
     ]
+    if target in policy.read_only and order != "investigation" and mode != "dry-run":
+        questions.append((target, [], f"changes of the target {target}"))
     for subject, allowed, question in questions:
         if subject is not None and allowed is not None and subject not in allowed:
             query_service.record_forbidden(agent, reported.at)

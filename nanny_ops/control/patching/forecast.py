@@ -185,7 +185,7 @@ class Forecast:
         if (agent := machine.agent) is None:
             return "", f"No agent runs on its node {machine.node}."
         rules, guest = self._policy(agent), machine.guest
-        like = guest and guest.kind == "lxc" and not self._work.terms.only and not (rules and rules.targets)
+        like = guest and guest.kind == "lxc" and not self._work.terms.only and not _names_guests(rules)
         key = (agent.id, guest.ostype) if guest and like else machine.place
         if key not in self._drafts:
             vmid = machine.target.replace(":", "-") if guest else ""
@@ -216,6 +216,10 @@ class Forecast:
             for (node, name), row in storage_store.of_scope(self._tx, scope).items():
                 self._storages[scope].setdefault(node, {})[name] = row
         return self._storages[scope]
+
+
+def _names_guests(rules: PolicyReport | None) -> bool:
+    return rules is not None and bool(rules.targets or set(rules.read_only) - {"host"})
 
 
 def _misspelt(tx: Tx, team_id: str, terms: PatchTerms) -> list[str]:

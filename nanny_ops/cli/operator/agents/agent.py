@@ -14,6 +14,7 @@ from nanny_ops.cli.operator.support.name_lookup import find_agent
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, moment, show, show_one
 from nanny_ops.cli.terminal.value_format import join_first
+from nanny_ops.protocol.enrollment import LIMITED, AgentProblem
 from nanny_ops.protocol.package_list import plain
 
 app = Noun("Approve, list, update and revoke agents.")
@@ -42,6 +43,8 @@ def list_agents(as_json: AsJson = False, limit: Limit = 500) -> None:
     for agent in () if as_json else found:
         if agent.get("duplicate_reason"):
             typer.echo(plain(f"{agent['hostname']}: {agent['duplicate_reason']}"), err=True)
+        if lines := describe_problems(agent):
+            typer.echo(plain(f"{agent['hostname']}: {' '.join(lines)}"), err=True)
 
 
 @app.command("show")
@@ -58,6 +61,7 @@ def summary(agent: Mapping[str, Any]) -> dict[str, Any]:
         "agent": agent["hostname"],
         "id": agent["agent_id"],
         "state": state(agent),
+        "problems": describe_problems(agent),
         "last seen": age(agent["last_seen"]) or "never",
         "version": agent.get("version"),
         "system": f"{agent.get('platform') or '?'}, kernel {agent.get('kernel_version') or '?'}",
@@ -86,8 +90,15 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
     return [
         f"file: {policy['file'] or 'none'}",
         *(f"only {name}: {text or 'none'}" for name, text in limits.items()),
+        *([f"read only: {join_first(policy['read_only'], 20, hint)}"] if policy.get("read_only") else []),
         signed,
     ]
+
+
+def describe_problems(agent: Mapping[str, Any]) -> list[str]:
+    """Say what an agent cannot read or do, and then how to mend that."""
+    problems = [AgentProblem(text=found["text"], command=found["command"]) for found in agent.get("problems", ())]
+    return [*(problem.text for problem in problems), *dict.fromkeys(problem.advice for problem in problems)]
 
 
 def describe_pause(agent: Mapping[str, Any]) -> str:
@@ -163,7 +174,7 @@ def state(agent: Mapping[str, Any]) -> str:
     """Summarize an agent: ``revoked``, or its health, a duplicate identity, and what it cannot read."""
     if agent["status"] == "revoked":
         return "revoked"
-    health: str = agent["health_status"]
+    health: str = LIMITED if agent.get("problems") and agent["health_status"] == "healthy" else agent["health_status"]
     doubled = ", duplicate" if agent.get("duplicate_identity") else ""
     resting = ", resting" if agent.get("resting") else ""
     return health + doubled + resting + (", Proxmox VE unread" if agent.get("proxmox_unread") else "")

@@ -1,6 +1,7 @@
 """List, show, revoke, confirm and resume agents."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Annotated, Any
 
 from fastapi import Query, Response
@@ -9,7 +10,7 @@ from nanny_ops.control.agents import agent_service, policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import agent_decision
+from nanny_ops.control.fleet import agent_decision, agent_problem
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
@@ -35,7 +36,8 @@ async def get_agent_status(agent_id: str, caller: AsAnyone, control: Control) ->
 
     def fetch(tx: Tx) -> AgentStatus:
         found = agent_service.seen_by(tx, caller, agent_id)
-        return agent_service.status(found, now, agent_service.duplicated(tx, [found], now).get(found.id))
+        status = agent_service.status(found, now, agent_service.duplicated(tx, [found], now).get(found.id))
+        return replace(status, problems=agent_problem.find(tx, [found])[found.id])
 
     return await control.database.read(fetch)
 
@@ -111,7 +113,9 @@ def _shown(tx: Tx, found: Sequence[Agent], control: State) -> list[wire.Agent]:
     now = control.clock()
     doubled, unread = agent_service.duplicated(tx, found, now), agent_service.unread(tx, found)
     resting = breaker.paused_nodes(tx, [agent.id for agent in found], bounds_of(control.settings).rest, now)
-    return [
+    shown = [
         agent_service.to_response(agent, now, doubled.get(agent.id), unread.get(agent.id, ()), resting.get(agent.id))
         for agent in found
     ]
+    problems = agent_problem.find(tx, found)
+    return [replace(agent, problems=problems[agent.agent_id]) for agent in shown]

@@ -59,6 +59,19 @@ async function onClick(event) {
   scrollTo(0, 0);
 }
 
+// Without HTTPS a browser has no clipboard; the text is then left selected.
+async function copy({ target }) {
+  const button = target.closest("[data-copy]"), source = button && document.getElementById(button.dataset.copy);
+  if (!source) return;
+  getSelection().selectAllChildren(source);
+  try {
+    await navigator.clipboard.writeText(source.textContent);
+    button.textContent = "Copied";
+  } catch {
+    button.textContent = "Selected; press Ctrl+C";
+  }
+}
+
 function addSelection({ target, formData }) {
   const name = target.querySelector("[data-selected]")?.dataset.selected;
   if (!name) return;
@@ -69,6 +82,7 @@ function addSelection({ target, formData }) {
 export function start() {
   document.addEventListener("input", onInput);
   document.addEventListener("click", onClick);
+  document.addEventListener("click", copy);
   document.addEventListener("submit", onSubmit);
   document.addEventListener("formdata", addSelection);
   document.addEventListener("console:refreshed", showSelection);

@@ -1,0 +1,69 @@
+"""``nanny-agent leave``: undo a join. Guests, their snapshots and backups, and the history of orders stay."""
+
+import argparse
+import os
+from functools import partial
+
+from nanny_ops.agent.app import Dependencies
+from nanny_ops.agent.settings import Settings
+from nanny_ops.cli.node.join import access, cluster, control_plane, installation, step
+from nanny_ops.cli.node.join.cluster import Cluster
+from nanny_ops.cli.node.join.join import read_cluster, require_quorum, require_root
+from nanny_ops.cli.node.join.step import Step
+from nanny_ops.cli.node.status import agent_id_of
+from nanny_ops.cli.terminal.exit_code import DONE, FAILED
+from nanny_ops.errors import MachineError, NannyError
+from nanny_ops.machine.proxmox.pvesh import Pvesh
+
+GO_ON = "Remove the cause and run 'nanny-agent leave' again, which goes on from there."
+REMOTE = "if command -v nanny-agent >/dev/null; then nanny-agent leave --yes; else echo It has no agent.; fi"
+
+
+def leave(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
+    """Show what is removed, ask, and remove it. Raises SettingsError, MachineError."""
+    require_root()
+    found = read_cluster(settings)
+    name, others = (found.node, found.others if options.cluster else []) if found else (os.uname().nodename, [])
+    steps = _plan(settings, dependencies, found)
+    step.show(f"To leave, {name} will:", steps)
+    if others:
+        print(f"First the same is done over SSH on {', '.join(member.name for member in others)}.")
+        print("The last node that leaves deletes the users and roles of nanny-ops.")
+    if options.dry_run:
+        return DONE
+    if not options.yes and not step.is_confirmed():
+        return FAILED
+    if failed := cluster.run_on(others, settings.pmxcfs_root, REMOTE):
+        advice = "Run this again when that is mended, or without --cluster for this node alone."
+        raise MachineError(f"Not left: {', '.join(failed)}; so {name} keeps its agent too. {advice}")
+    if others:  # their tokens are gone, so this node may be the last
+        print(f"\n{name}:")
+        steps = _plan(settings, dependencies, found)
+    step.make(steps, GO_ON)
+    print(f"{name} has left.")
+    if installation.is_from_wheelhouse():
+        print("The agent was installed from a wheelhouse; 'install.sh --remove' removes its programs.")
+    return DONE
+
+
+def _plan(settings: Settings, dependencies: Dependencies, found: Cluster | None) -> list[Step]:
+    """Return the steps; the package goes last, since it has this command."""
+    steps = [Step("Stop the agent", partial(step.must, "systemctl", "disable", "--now", installation.UNIT))]
+    steps.append(Step("Wait until no job runs", installation.wait_for_jobs))
+    if settings.url and settings.token_path.exists():
+        steps.append(Step(f"Revoke the agent at {settings.url}", partial(_revoke, settings, dependencies)))
+    if found and (removals := list(access.plan_removal(access.read_present(Pvesh()), found.node))):
+        require_quorum(found)
+        steps += removals
+    if installation.installed_version():
+        text = f"Purge the package {installation.PACKAGE}, with its settings, policy, saved tokens and state"
+        steps.append(Step(text, installation.purge))
+    return steps
+
+
+def _revoke(settings: Settings, dependencies: Dependencies) -> None:
+    """Revoke this agent; a control plane that is gone must not keep a node from leaving."""
+    try:
+        control_plane.request(settings, dependencies, "POST", "/api/join/leave")
+    except NannyError as error:
+        print(f"It was not revoked: {error.message}\nRun this there: nanny-ops agent revoke {agent_id_of(settings)}")

@@ -1,0 +1,78 @@
+"""What keeps an agent that reports from being healthy: it cannot read Proxmox VE, or a token lacks a privilege."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import agent_problem_store
+from nanny_ops.protocol.agent import UnreadSection
+from nanny_ops.protocol.enrollment import AgentProblem
+from nanny_ops.protocol.feature import JOIN
+
+#: What is unknown without a privilege of the agent's token.
+UNKNOWN = {
+    "Sys.Modify": "the updates that Proxmox VE lists",
+    "Datastore.AllocateSpace": "the last backups of guests",
+    "VM.Backup": "the last backups of guests",
+    "VM.Monitor": "the systems and addresses of virtual machines",
+    "VM.GuestAgent.Audit": "the systems and addresses of virtual machines",
+}
+#: What jobs cannot do without any of these privileges.
+IMPOSSIBLE = {
+    ("VM.Snapshot",): "make snapshots",
+    ("VM.PowerMgmt",): "reboot guests or start them after a rollback",
+    ("VM.Backup",): "make backups",
+    ("Datastore.AllocateSpace",): "store backups",
+    ("VM.GuestAgent.Unrestricted", "VM.Monitor"): "patch virtual machines",
+}
+MEND, RESTART_API = "nanny-agent join", "systemctl restart pvedaemon pveproxy"
+
+
+def find(tx: Tx, agents: Sequence[Agent]) -> dict[str, list[AgentProblem]]:
+    """Return the problems of each agent, the gravest first; a revoked one has none."""
+    ids = [agent.id for agent in agents]
+    unread, policies = agent_service.unread(tx, agents), agent_problem_store.policies(tx, ids)
+    missing = agent_problem_store.missing_privileges(tx, ids)
+    return {
+        agent.id: []
+        if agent.status == "revoked"
+        else list(_problems(agent, unread.get(agent.id, ()), missing.get(agent.id, ()), policies.get(agent.id, {})))
+        for agent in agents
+    }
+
+
+def _problems(
+    agent: Agent, unread: Sequence[UnreadSection], missing: Collection[str], policy: Mapping[str, Any]
+) -> Iterator[AgentProblem]:
+    # An agent of an earlier release lacks the command, and gets it with the line.
+    mend = MEND if JOIN in agent.features else ""
+    if reason := policy.get("proxmox_error") or next((part.reason or part.privilege for part in unread), ""):
+        is_down = "token" not in reason.lower() and all(part.state == "failed" for part in unread)
+        yield AgentProblem(text=f"It cannot read Proxmox VE. {reason}", command=RESTART_API if is_down else mend)
+        return
+    for names in sorted(missing):
+        unknown = UNKNOWN.get(names.partition("|")[0], "some details")
+        text = f"Its API token lacks {names.replace('|', ' or ')}, so {unknown} are unknown."
+        yield AgentProblem(text=text, command=mend)
+    if agent.cluster_pk and _allows_patches(policy):
+        yield from (AgentProblem(text=text, command=mend) for text in _of_job_token(policy.get("job_token") or {}))
+
+
+def _allows_patches(policy: Mapping[str, Any]) -> bool:
+    lists = ((policy.get("operations"), "patch"), (policy.get("modes"), "apply"))
+    return policy.get("targets") != ["host"] and all(words is None or word in words for words, word in lists)
+
+
+def _of_job_token(token: Mapping[str, Any]) -> Iterator[str]:
+    """Say what jobs can do for no guest; a token that is limited to some guests or storages is taken to be meant."""
+    if token.get("state") == "missing":
+        yield "There is no API token for jobs, so guests get no snapshot or backup, and no virtual machine is patched."
+    elif token.get("state") == "unknown":
+        yield f"The privileges of the API token for jobs are unknown. {token.get('reason', '')}".strip()
+    elif token:
+        held = {name for names in token["privileges"].values() for name in names}
+        for names, task in IMPOSSIBLE.items():
+            if held.isdisjoint(names):
+                yield f"The API token for jobs lacks {' or '.join(names)}, so they cannot {task}."
