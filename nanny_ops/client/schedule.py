@@ -17,13 +17,16 @@ else:
 class ScheduleCalls(Calls):
     """Methods of :class:`nanny_ops.client.Client` for schedules."""
 
-    def add_schedule(self, schedule: Mapping[str, Any]) -> wire.Schedule:
-        """Create a schedule; fields as in ScheduleRequest. Raises NotFound, ValidationFailed, Conflict."""
-        return self._schedule("POST", "", schedule)
+    def add_schedule(self, schedule: Mapping[str, Any], *, dry: bool = False) -> wire.Schedule:
+        """Create a schedule, or with ``dry`` only check it. Raises NotFound, ValidationFailed, Conflict.
 
-    def replace_schedule(self, key: str, schedule: Mapping[str, Any]) -> wire.Schedule:
+        The fields are those of ScheduleRequest; ``time`` may stand for the window, and ``careful`` for the defaults.
+        """
+        return self._schedule("POST", "", schedule, dry=dry)
+
+    def replace_schedule(self, key: str, schedule: Mapping[str, Any], *, dry: bool = False) -> wire.Schedule:
         """Replace the whole definition of a schedule. Raises NotFound, ValidationFailed, Conflict."""
-        return self._schedule("PUT", f"/{segment(key)}", schedule)
+        return self._schedule("PUT", f"/{segment(key)}", schedule, dry=dry)
 
     def schedules(self, limit: int = PAGE) -> list[wire.Schedule]:
         """List schedules by name."""
@@ -32,6 +35,11 @@ class ScheduleCalls(Calls):
     def schedule(self, key: str) -> wire.Schedule:
         """Show a schedule. Raises NotFound."""
         return self._record(wire.Schedule, self._object("GET", f"/api/schedules/{segment(key)}"))
+
+    def preview_schedule(self, key: str) -> wire.Schedule:
+        """Show a schedule with ``preview``, its next run in plain words. Raises NotFound."""
+        answer = self._send("GET", f"/api/schedules/{segment(key)}", query={"preview": "true"}, repeatable=True)
+        return self._record(wire.Schedule, self._json(answer))
 
     def remove_schedule(self, key: str) -> None:
         """Delete a schedule and abort its unfinished work. Raises NotFound."""
@@ -68,5 +76,6 @@ class ScheduleCalls(Calls):
         """Return the iCalendar file of all schedules or of one."""
         return self._send("GET", "/api/schedules/calendar.ics", query={"schedule": key}, repeatable=True).content
 
-    def _schedule(self, method: str, path: str, body: Mapping[str, Any]) -> wire.Schedule:
-        return self._record(wire.Schedule, self._json(self._send(method, f"/api/schedules{path}", body=dict(body))))
+    def _schedule(self, method: str, path: str, body: Mapping[str, Any], *, dry: bool = False) -> wire.Schedule:
+        answer = self._send(method, f"/api/schedules{path}", body=dict(body), query={"dry": "true"} if dry else {})
+        return self._record(wire.Schedule, self._json(answer))

@@ -78,6 +78,11 @@ class Schedule(ScheduleRequest):
     updated_at: str
     #: What will not work in its next runs; null in lists, and in the answer to a pause, a skip or a run.
     warnings: list[str] | None = None
+    #: Its next run in plain words; null unless it was just added or replaced, or a preview was asked for.
+    preview: list[str] | None = None
+    #: The start rule and the length of a window that was added with the schedule; empty and 0 for any other.
+    time: str = ""
+    duration_seconds: int = 0
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -8,6 +8,8 @@ from typing import Any, Literal
 
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.control.orders import capacity as order_capacity
+from nanny_ops.control.patching import backup_storage
+from nanny_ops.protocol.careful import ANY_STORAGE
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.policy import JobToken
 from nanny_ops.protocol.volume import MIN_FREE_BYTES, backup_gap
@@ -46,14 +48,17 @@ class GuestSetting:
 
 def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
     """Return what the job of an order with a protection will achieve."""
+    is_left_open = options.backup_storage == ANY_STORAGE
+    if is_left_open:
+        options = replace(options, backup_storage=backup_storage.choose(guest.body, guest.storages, guest.token))
     if options.protect == "require-backup":
         own_gap = "" if options.backup_storage or _has_recent(options, guest, now) else NO_BACKUP
     else:
         own_gap = _of_disks(guest).gap
-    return replace(_expected(options, guest, now), own_gap=own_gap)
+    return replace(_expected(options, guest, now, is_left_open=is_left_open), own_gap=own_gap)
 
 
-def _expected(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
+def _expected(options: PatchOptions, guest: GuestSetting, now: datetime, *, is_left_open: bool) -> Shield:
     found = _backup(options, guest, now) if options.protect == "require-backup" else _snapshot(guest)
     preferred = options.protect == "prefer-snapshot"
     if found.kind == "none" and preferred and options.backup_storage and guest.token.state != "missing":
@@ -64,6 +69,8 @@ def _expected(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shie
         found = replace(instead, gap=gap, by_token=found.by_token or instead.by_token)
     if found.kind != "none":
         return found
+    if preferred and is_left_open and not options.backup_storage and guest.token.state != "missing":
+        found = replace(found, gap=f"{found.gap} {backup_storage.NONE_FITS}")
     return replace(found, gap=f"{found.gap} {UNPROTECTED if preferred else NOT_PATCHED}")
 
 

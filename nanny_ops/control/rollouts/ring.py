@@ -50,8 +50,8 @@ def divide(
 ) -> list[tuple[RingProgress, list[Candidate]]]:
     """Return the rings that have targets. With ``strict``, raises ValidationFailed if the canary ring has none.
 
-    The control plane's ``own`` guests get a last ring, unless they are all that the first ring has. ``canaries`` chooses
-    among the targets of a ring with ``canary``.
+    The control plane's ``own`` guests get a last ring, unless they are all that the first ring has.
+    ``canaries`` chooses among the targets of a ring with ``canary``.
     """
     own_targets, others = ([item for item in targets if (item.place in own) is mine] for mine in (True, False))
     if own_targets and any(_matches(rings[0] if rings else Ring(), target) for target in others):

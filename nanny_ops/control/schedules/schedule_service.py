@@ -8,13 +8,13 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
-from nanny_ops.control.schedules import conflict, offline_order, work
+from nanny_ops.control.schedules import conflict, offline_order, own_window, work
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules.run import SCHEDULES, advance
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, local_time, occurrence
-from nanny_ops.control.windows.occurrence import Span
+from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.control.windows.window_service import WINDOWS
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.clock import stamp_optional
@@ -27,25 +27,32 @@ def visible(tx: Tx, person: Person, key: str) -> Schedule:
 
 
 def draft(
-    tx: Tx, person: Person, key: str, request: ScheduleRequest, now: datetime, checked: int | None = None
+    tx: Tx,
+    person: Person,
+    key: str,
+    request: ScheduleRequest,
+    now: datetime,
+    checked: int | None = None,
+    night: Occurrences | None = None,
 ) -> tuple[Schedule, int]:
     """Return a new schedule, or with ``key`` a changed one, not yet stored, and the revision of its team.
 
     The search for conflicts is slow, so it is done outside the writer first, and again only if the revision is no
-    longer the ``checked`` one. Raises Forbidden, NotFound, Conflict, ValidationFailed.
+    longer the ``checked`` one. ``night`` is its own window before that is stored, and needs a read-only transaction.
+    Raises Forbidden, NotFound, Conflict, ValidationFailed.
     """
     old = SCHEDULES.get_to_change(tx, person, key, request.team_id) if key else None
     team_id = old.team_id if old else person.team_for("operator", "patch", request.team_id)
     definition.lock(tx, team_id)
     SCHEDULES.check_name(tx, team_id, request.name, request.description, old)
-    window = WINDOWS.get(tx, [team_id], request.window)
+    window_id = own_window.assume(tx, old, night) if night else WINDOWS.get(tx, [team_id], request.window).id
     work.check(tx, team_id, request)
     first = {"id": f"schedule-{uuid.uuid4()}", "created_by": person.id, "created_at": now, "checked_at": now}
     values = (vars(old) if old else first) | {
         "team_id": team_id,
         "name": request.name,
-        "window_id": window.id,
-        "request": asdict(replace(request, window=window.id, team_id=team_id)),
+        "window_id": window_id,
+        "request": asdict(replace(request, window=window_id, team_id=team_id)),
         "revision": definition.revision(),
         "offline": request.offline,
         "updated_by": person.id,
@@ -57,8 +64,17 @@ def draft(
     return schedule, revision
 
 
-def create(tx: Tx, person: Person, request: ScheduleRequest, now: datetime, checked: int | None = None) -> Schedule:
-    """Store a schedule; it runs at once if its window is open. Raises as :func:`draft` does."""
+def create(
+    tx: Tx,
+    person: Person,
+    request: ScheduleRequest,
+    now: datetime,
+    checked: int | None = None,
+    night: Occurrences | None = None,
+) -> Schedule:
+    """Store a schedule and its own window; it runs at once if its window is open. Raises as :func:`draft` does."""
+    if night is not None:
+        request, checked = replace(request, window=own_window.save(tx, person, None, night, now)), None
     schedule, _ = draft(tx, person, "", request, now, checked)
     schedule_store.add(tx, schedule)
     SCHEDULES.log(tx, schedule, "create", "created", now, mode=request.policy.mode)
@@ -66,13 +82,21 @@ def create(tx: Tx, person: Person, request: ScheduleRequest, now: datetime, chec
 
 
 def change(
-    tx: Tx, person: Person, key: str, request: ScheduleRequest, now: datetime, checked: int | None = None
+    tx: Tx,
+    person: Person,
+    key: str,
+    request: ScheduleRequest,
+    now: datetime,
+    checked: int | None = None,
+    night: Occurrences | None = None,
 ) -> Schedule:
     """Replace the definition of a schedule; work that has started keeps the old one. Raises as :func:`draft` does."""
     old = advance(tx, SCHEDULES.get_to_change(tx, person, key, request.team_id), now)
+    if night is not None:  # only now: a window that this opens must not start the old definition
+        request, checked = replace(request, window=own_window.save(tx, person, old, night, now)), None
     new, _ = draft(tx, person, old.id, request, now, checked)
     if not (fields := definition.changed_fields(old.request, new.request)):
-        return old
+        return old if night is None else advance(tx, old, now)
     new = schedule_store.change(tx, old, **vars(replace(new, prepared_for=None)))
     work.withdraw_unstarted(tx, new, now)
     SCHEDULES.log(tx, new, "change", "changed", now, fields=fields)
@@ -80,13 +104,14 @@ def change(
 
 
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
-    """Delete a schedule and abort its unfinished work. Raises Forbidden, NotFound."""
+    """Delete a schedule with its own window, and abort its unfinished work. Raises Forbidden, NotFound."""
     schedule = SCHEDULES.get_to_change(tx, person, key)
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None:
         schedule_run.close_run(tx, schedule, run, now, "The schedule was deleted.")
     work.abort(tx, schedule, now)
     schedule_store.remove(tx, schedule.id)
     SCHEDULES.log(tx, schedule, "delete", "deleted", now)
+    own_window.remove(tx, person, schedule, now)
 
 
 def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedule:

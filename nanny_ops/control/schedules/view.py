@@ -9,9 +9,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.fleet import selection_warning
 from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.control.schedules import own_window, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules import terms as schedule_terms
-from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence
 from nanny_ops.protocol.clock import stamp, stamp_optional
@@ -34,7 +34,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
     """Return a schedule with its next occurrence and its last run."""
     occurrences, last = occurrence.load(tx, schedule.window_id), schedule_run_store.last(tx, schedule.id)
     following = next(schedule_span.planned(schedule, occurrences, now), None)
-    paused = schedule_span.is_paused(schedule, now)
+    paused, is_own = schedule_span.is_paused(schedule, now), own_window.is_own(occurrences.window)
     active = following or (last and last.is_open) or next(occurrences.upcoming(now), None)
     return Schedule(
         **vars(replace(schedule_terms.restore(schedule), window=occurrences.window.name)),
@@ -50,6 +50,8 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
         created_by=schedule.created_by,
         created_at=stamp(schedule.created_at),
         updated_at=stamp(schedule.updated_at),
+        time=occurrences.window.cron if is_own else "",
+        duration_seconds=occurrences.window.duration_seconds if is_own else 0,
     )
 
 

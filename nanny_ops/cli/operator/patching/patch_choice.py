@@ -1,7 +1,6 @@
 """Parse options of ``nanny-ops patch run`` into fields of an order: targets, hooks, probes."""
 
 import re
-import shlex
 import sys
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -12,7 +11,6 @@ from nanny_ops.errors import SettingsError
 _SEPARATORS = re.compile(r"""[\s,;"'\ufeff]+""")
 RANGE = re.compile(r"\d+-\d+")
 FAILURES = ("must-succeed", "ignore", "always")
-PROBES = "unit:NAME, tcp:[HOST:]PORT, http:URL, http:URL=STATUS, command:WORDS, load:MOST or services"
 
 
 def split_values(given: Iterable[str] | None) -> list[str]:
@@ -60,32 +58,3 @@ def hook(stage: str, text: str) -> dict[str, Any]:
     if colon and failure not in FAILURES:
         raise SettingsError(f"'{text}': after the colon write one of {', '.join(FAILURES)}.")
     return {"stage": stage, "script_id": script, "on_failure": failure or "must-succeed"}
-
-
-def probe(text: str) -> dict[str, Any]:
-    """Read one probe. Raises SettingsError."""
-    kind, _, rest = text.partition(":")
-    try:
-        match kind:
-            case "unit":
-                return {"kind": kind, "unit": rest}
-            case "tcp":
-                host, _, port = rest.rpartition(":")
-                return {"kind": kind, "host": host, "port": int(port)}
-            case "http":
-                url, status = _with_status(rest)
-                return {"kind": kind, "url": url, **({"status": status} if status else {})}
-            case "command":
-                return {"kind": kind, "argv": shlex.split(rest)}
-            case "load":
-                return {"kind": kind, "most": float(rest)}
-            case "services":
-                return {"kind": kind}
-    except ValueError:
-        raise SettingsError(f"'{text}' is not a probe; write {PROBES}.") from None
-    raise SettingsError(f"'{text}' is not a probe; write {PROBES}.")
-
-
-def _with_status(text: str) -> tuple[str, int]:
-    url, equals, status = text.rpartition("=")
-    return (url, int(status)) if equals and re.fullmatch(r"[1-5]\d\d", status) else (text, 0)

@@ -19,6 +19,7 @@ from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, show_one, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, SettingsError
+from nanny_ops.protocol import probe_text
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
 from nanny_ops.protocol.patch_order import DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
@@ -159,7 +160,7 @@ class RawOptions:
             rich_help_panel=SAFETY_PANEL,
         ),
     ] = None
-    probe: Annotated[Words, typer.Option(help=f"{patch_choice.PROBES}.", rich_help_panel=SAFETY_PANEL)] = None
+    probe: Annotated[Words, typer.Option(help=f"{probe_text.FORMS}.", rich_help_panel=SAFETY_PANEL)] = None
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait; the exit code shows the outcome.", rich_help_panel=SAFETY_PANEL)
@@ -224,7 +225,7 @@ def _order(typed: RawOptions) -> dict[str, Any]:
         "snapshot_max_age_hours": typed.snapshot_max_age,
         "bake_seconds": typed.bake,
         "hooks": [*hooks, *(patch_choice.hook("post", text) for text in typed.post_hook or ())],
-        "probes": [patch_choice.probe(text) for text in typed.probe or ()],
+        "probes": [probe_text.parse(text) for text in typed.probe or ()],
         **{name: getattr(typed, name) for name in PASSED_THROUGH},
     }
 

@@ -21,6 +21,7 @@ from nanny_ops.cli.operator.support.list_follower import Every, Watched
 from nanny_ops.cli.operator.windows.window_view import show_list
 from nanny_ops.cli.terminal.table import AsJson, Limit, show_one
 from nanny_ops.errors import SettingsError
+from nanny_ops.protocol import careful as careful_defaults
 from nanny_ops.protocol.choice import refusal
 from nanny_ops.protocol.schedule import ScheduleRequest
 
@@ -35,6 +36,16 @@ Offline = Annotated[
 Maintenance = Annotated[
     bool | None, typer.Option(help="Drain and patch the selected nodes, as 'node patch' does.", rich_help_panel=PANEL)
 ]
+Length = Annotated[
+    str | None,
+    typer.Option("--duration", help="Length of its time; 4h by default.", metavar="DURATION", rich_help_panel=PANEL),
+]
+Zone = Annotated[
+    str | None,
+    typer.Option("--time-zone", help="Zone of its time; by default that of the nodes.", rich_help_panel=PANEL),
+]
+DryRun = Annotated[bool, typer.Option("--preview", help="Only say what would happen; store nothing.")]
+NOT_STORED = "Nothing was stored. The schedule {} would do this:"
 
 
 @app.command("add")
@@ -42,7 +53,16 @@ Maintenance = Annotated[
 def add(
     context: typer.Context,
     schedule: Name,
-    window: Annotated[str, typer.Option(help="The name of its window.")],
+    time: Annotated[
+        list[str] | None, typer.Argument(metavar="[TIME]", help="When it starts, such as sat 02:00; or give --window.")
+    ] = None,
+    window: Annotated[str, typer.Option(help="The name of its window.", rich_help_panel=PANEL)] = "",
+    careful: Annotated[
+        bool | None, typer.Option(help="Take the careful defaults; a TIME implies it.", rich_help_panel=PANEL)
+    ] = None,
+    length: Length = None,
+    time_zone: Zone = None,
+    only_preview: DryRun = False,
     description: Description = None,
     offline: Offline = None,
     maintenance: Maintenance = None,
@@ -56,15 +76,33 @@ def add(
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
-    """Create a schedule; it runs at once if its window is open."""
-    own = _without_none(name=schedule, window=window, description=description, offline=offline)
-    request = to_terms(given) | own | {"maintenance": schedule_option.to_maintenance(None, _typed(context))}
-    if not (request["select"] or request["all"]):
+    """Create a schedule, as in 'add weekly sat 02:00'; it runs at once if its window is open.
+
+    A TIME implies the careful defaults: all guests, a canary first, a snapshot or else a backup, a rollback if a
+    service stops, and a reboot if required.
+    """
+    name, start = (schedule, " ".join(time or ())) if window else schedule_option.name_and_time(schedule, time or ())
+    if bool(window) == bool(start):
+        raise SettingsError("Give either a time, as in 'nanny-ops schedule add weekly sat 02:00', or --window.")
+    typed, is_careful = _typed(context), bool(start) if careful is None else careful
+    terms = careful_defaults.terms if is_careful else dict
+    request = terms(
+        (schedule_option.given_terms(typed) if is_careful else to_terms(given))
+        | _without_none(name=name, description=description, offline=offline)
+        | {"maintenance": schedule_option.to_maintenance(None, typed)}
+    )
+    request |= _when(window, start, length, time_zone)
+    if not (request.get("select") or request.get("all")):
         raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
     if request["maintenance"] is None:
-        patch_choice.explain(request["select"], request["policy"])
+        patch_choice.explain(request.get("select", {}), to_terms(given)["policy"] | request["policy"])
     with connect() as client:
-        show_schedule(client.add_schedule(request), as_json=as_json)
+        added = client.add_schedule(request, dry=only_preview)
+    if only_preview or start or is_careful:
+        heading = NOT_STORED.format(name) if only_preview else f"The schedule {name} was added."
+        schedule_view.show_preview(added, heading, as_json=as_json)
+    else:
+        show_schedule(added, as_json=as_json)
 
 
 @app.command("list")
@@ -81,13 +119,25 @@ def show(schedule: Name, as_json: AsJson = False) -> None:
         show_schedule(client.schedule(schedule), as_json=as_json)
 
 
+@app.command("preview")
+def preview(schedule: Name, as_json: AsJson = False) -> None:
+    """Say in plain words what the next run will do."""
+    with connect() as client:
+        found = client.preview_schedule(schedule)
+    schedule_view.show_preview(found, f"The schedule {found.name} will do this:", as_json=as_json)
+
+
 @app.command("change")
 @with_terms
 def change(
     context: typer.Context,
     schedule: Name,
     rename: Annotated[str | None, typer.Option(help="A new name.", rich_help_panel=PANEL)] = None,
-    window: Annotated[str | None, typer.Option(help="Another window.")] = None,
+    window: Annotated[str | None, typer.Option(help="Another window.", rich_help_panel=PANEL)] = None,
+    time: Annotated[str | None, typer.Option(help="Another time, such as 'sun 03:00'.")] = None,
+    length: Length = None,
+    time_zone: Zone = None,
+    only_preview: DryRun = False,
     unset: Annotated[
         list[str] | None, typer.Option(help="Options to reset, such as security-only.", rich_help_panel=PANEL)
     ] = None,
@@ -115,10 +165,18 @@ def change(
     with connect() as client:
         old = asdict(client.schedule(schedule))
         request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
-        request |= _without_none(name=rename, window=window, description=description, offline=offline)
+        request |= _without_none(name=rename, description=description, offline=offline)
         request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)
         schedule_option.apply_terms(request, typed, reset)
-        show_schedule(client.replace_schedule(old["id"], request), as_json=as_json)
+        if time or (old["time"] and not window and (length or time_zone)):
+            request |= {"window": "", "time_zone": old["time_zone"], "duration_seconds": old["duration_seconds"]}
+            time = time or old["time"]
+        request |= _when(window or "", time or "", length, time_zone)
+        changed = client.replace_schedule(old["id"], request, dry=only_preview)
+    if only_preview:
+        schedule_view.show_preview(changed, NOT_STORED.format(changed.name), as_json=as_json)
+    else:
+        show_schedule(changed, as_json=as_json)
 
 
 @app.command("pause")
@@ -205,10 +263,19 @@ def export(schedule: Only = "") -> None:
 
 @app.command("remove")
 def remove(schedule: Name) -> None:
-    """Delete a schedule and abort its unfinished work."""
+    """Delete a schedule with its own window, and abort its work."""
     with connect() as client:
         client.remove_schedule(schedule)
     typer.echo(f"The schedule {schedule} was removed.")
+
+
+def _when(window: str, time: str, length: str | None, time_zone: str | None) -> dict[str, Any]:
+    """Return the fields of the given options that say when a schedule runs."""
+    if length is not None and not parse_duration(length):
+        raise SettingsError("--duration: a night needs a length, such as 4h.")
+    seconds = parse_duration(length) if length else None
+    found = _without_none(window=window or None, time=time or None, duration_seconds=seconds, time_zone=time_zone)
+    return found | ({"careful": False} if time else {})  # the request is complete
 
 
 def _without_none(**values: Any) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Options of ``nanny-ops schedule`` as fields of a schedule."""
 
-from collections.abc import Collection, Iterable, Mapping
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.rollouts.rollout_terms import LEFT_OUT, Terms, to_terms
@@ -12,6 +13,24 @@ _DRAIN = {name.removesuffix("_seconds"): name for name in vars(MaintenanceOption
 #: Valid values for the options that do not take "1"; see :func:`_fields_of`.
 _SAMPLES = {"ring": ["1%"], "probe": ["services"], "vmid": ["1", "1-2"], "exclude_vmid": ["1", "1-2"]}
 _NESTED = ("policy", "select", "exclude")
+#: The name of a schedule that is given only a time.
+DEFAULT_NAME = "patch-night"
+_DAY = "(?:(?:mon|fri|sun)(?:day)?|tue(?:sday)?|wed(?:nesday)?|thu(?:rsday)?|sat(?:urday)?)"
+_WEEKDAYS = re.compile(rf"{_DAY}(?:(?:\.\.|[-,]){_DAY})*", re.IGNORECASE)
+
+
+def name_and_time(first: str, rest: Sequence[str]) -> tuple[str, str]:
+    """Split the arguments of ``schedule add``. In ``sat 02:00`` the weekday is no name, or it would run every day."""
+    time = " ".join(rest).strip()
+    is_time = _WEEKDAYS.fullmatch(first) and not time[:1].isalpha() if time else re.search(r"[0-9]:[0-9]|\*|^@", first)
+    return (DEFAULT_NAME, f"{first} {time}".strip()) if is_time else (first, time)
+
+
+def given_terms(typed: Mapping[str, Any]) -> dict[str, Any]:
+    """Return only the fields of the options that were typed, so that the careful defaults fill in the others."""
+    request: dict[str, Any] = {"policy": {"hooks": []}, "select": {}, "exclude": {}}
+    apply_terms(request, typed, ())
+    return {name: value for name, value in request.items() if value != {}}
 
 
 def to_maintenance(

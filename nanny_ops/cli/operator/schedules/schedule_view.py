@@ -1,6 +1,7 @@
 """Schedules, their runs and their month, formatted for the terminal."""
 
 import sys
+import textwrap
 from calendar import Calendar
 from collections import defaultdict
 from dataclasses import asdict
@@ -10,10 +11,12 @@ from typing import Any
 from nanny_ops.cli.operator.windows.window_view import between, period
 from nanny_ops.cli.terminal.table import age, shortened, show, show_one
 from nanny_ops.cli.terminal.value_format import printable, written
+from nanny_ops.protocol import plan_words
 from nanny_ops.protocol.schedule import Schedule, ScheduleCalendar, ScheduleRun
 
 #: The mark of a day for each state of an entry; ``*`` for all others.
 MARKS = dict.fromkeys(("suppressed", "skipped", "paused"), "-") | dict.fromkeys(("missed", "blocked", "failed"), "!")
+WIDTH = 100
 LEGEND = "* runs   - suppressed, skipped or paused   ! missed, blocked or failed"
 
 
@@ -43,10 +46,25 @@ def to_run_row(run: ScheduleRun) -> dict[str, Any]:
     }
 
 
+def show_preview(schedule: Schedule, heading: str, *, as_json: bool) -> None:
+    """Print the next run of a schedule in plain words, and further warnings on stderr."""
+    if as_json:
+        show_one(asdict(schedule), as_json=True)
+        return
+    print(printable(heading))
+    for line in schedule.preview or ():
+        print(
+            textwrap.fill(printable(line), WIDTH, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False)
+        )
+    for warning in plan_words.unsaid(schedule.warnings or (), schedule.preview or ()):
+        print(f"Warning: {printable(warning)}", file=sys.stderr)
+
+
 def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
     """Print a schedule."""
     run = schedule.last_run
     more = {
+        "time": schedule.time,
         "mode": schedule.describe_policy(),
         "order": run and shortened(run.rollout_id or run.maintenance_id),
         "reason": run and run.reason,

@@ -3,11 +3,13 @@
 import base64
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from datetime import datetime
-from typing import Annotated, Any, ClassVar
+from typing import Annotated, Any, ClassVar, NamedTuple
 
+from annotated_types import Ge, Le, MaxLen
 from fastapi import Body, Depends, Query, Request, Response
+from pydantic import StrictBool, model_validator
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
@@ -15,12 +17,19 @@ from nanny_ops.control.http import agent_query, state
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.patching import options
-from nanny_ops.control.schedules import calendar, schedule_service
+from nanny_ops.control.schedules import calendar, own_window, schedule_service
+from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.schedules.run import SCHEDULES
 from nanny_ops.control.schedules.store import schedule_store
-from nanny_ops.control.windows.api import Key, Named
-from nanny_ops.errors import PasswordRequired, Unauthorized
+from nanny_ops.control.windows import window_service
+from nanny_ops.control.windows.api import Key, Named, read_definition
+from nanny_ops.control.windows.occurrence import Occurrences
+from nanny_ops.errors import PasswordRequired, Unauthorized, ValidationFailed
+from nanny_ops.protocol import careful
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.schedule import (
     Schedule,
     ScheduleCalendar,
@@ -29,6 +38,7 @@ from nanny_ops.protocol.schedule import (
     ScheduleRun,
     ScheduleRunRequest,
 )
+from nanny_ops.protocol.window import MAX_DURATION, Blackouts, Time, WindowRequest
 
 router = Router(prefix="/api/schedules", tags=["schedules"])
 EXAMPLES: dict[str, Any] = {
@@ -40,7 +50,8 @@ EXAMPLES: dict[str, Any] = {
             "policy": {"mode": "apply", "security_only": True},
             "reboot": "if-required",
         }
-    }
+    },
+    "all guests, carefully": {"value": {"name": "weekly", "time": "sun 02:00"}},
 }
 PAUSE: dict[str, Any] = {"until a day": {"value": {"until": "2031-01-07"}}}
 RUN: dict[str, Any] = {"for an hour": {"value": {"duration_seconds": 3600}}}
@@ -55,15 +66,46 @@ FEED: dict[int | str, dict[str, Any]] = {
     **MISSING,
     200: {"description": "An iCalendar file", "content": {"text/calendar": {"schema": {"type": "string"}}}},
 }
+NO_REPORT = "No morning report is sent, because no notification has the rule report; an admin can add one."
 Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
 Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]
 
 
 @dataclass(frozen=True, kw_only=True)
 class ScheduleDefinition(ScheduleRequest):
-    """A schedule; unknown fields are refused, since a misspelt exclusion would patch too much."""
+    """A schedule; unknown fields are refused, since a misspelt exclusion would patch too much.
+
+    It has a ``window``, or a ``time`` such as ``sat 02:00`` and with that a window of its own: by default of four
+    hours, in the time zone of the nodes. ``careful`` fills in what is left out, also ``policy``, with the careful
+    defaults; with a ``time`` it is true unless given.
+    """
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+    window: Annotated[str, MaxLen(64)] = ""
+    time: Annotated[str, MaxLen(255)] = ""
+    time_zone: Time = ""
+    duration_seconds: Annotated[int, Ge(0), Le(MAX_DURATION)] = 0
+    blackouts: Blackouts | None = None
+    careful: StrictBool | None = None
+
+    @model_validator(mode="before")
+    @classmethod
+    def _fill_in(cls, given: Any) -> Any:
+        """Add the careful defaults here, where it is still known which fields were left out."""
+        if not isinstance(given, dict) or not isinstance(given.get("policy", {}), dict):
+            return given
+        wanted = given.get("time") if given.get("careful") is None else given["careful"]
+        return careful.terms(given) if wanted else given
+
+
+class Checked(NamedTuple):
+    """A definition that passed its checks: with defaults, as it would be shown, and the revision of its team."""
+
+    request: ScheduleRequest
+    night: Occurrences | None
+    shown: Schedule
+    revision: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -95,13 +137,13 @@ async def create_schedule(
     body: Definition, person: AsPerson, control: Control, response: Response, dry: Dry = False
 ) -> Schedule:
     """Create a schedule, which runs at once if its window is open; needs the role operator."""
-    request, shown, checked = await _check(control, person, "", body)
+    request, night, shown, checked = await _check(control, person, "", body)
     if dry:
         response.status_code = 200
         return replace(shown, id="")
-    created = await _write(control, lambda tx, now: schedule_service.create(tx, person, request, now, checked))
+    created = await _write(control, lambda tx, now: schedule_service.create(tx, person, request, now, checked, night))
     response.headers["Location"] = f"/api/schedules/{created.id}"
-    return replace(created, warnings=shown.warnings)
+    return replace(created, warnings=shown.warnings, preview=shown.preview)
 
 
 @router.get("")
@@ -137,10 +179,15 @@ async def get_schedule_feed(
 
 
 @router.get("/{schedule_id}", responses=MISSING)
-async def get_schedule(schedule_id: Key, person: AsPerson, control: Control) -> Schedule:
+async def get_schedule(
+    schedule_id: Key,
+    person: AsPerson,
+    control: Control,
+    preview: Annotated[bool, Query(description="Also say in plain words what its next run will do.")] = False,
+) -> Schedule:
     """Show a schedule with its next occurrence, its last run, and what will not work in the next ones."""
     return await control.database.read(
-        lambda tx: _forecast(tx, schedule_service.visible(tx, person, schedule_id), control)
+        lambda tx: _forecast(tx, schedule_service.visible(tx, person, schedule_id), control, preview=preview)
     )
 
 
@@ -149,18 +196,18 @@ async def replace_schedule(
     schedule_id: Key, body: Definition, person: AsPerson, control: Control, dry: Dry = False
 ) -> Schedule:
     """Replace the whole definition of a schedule; work that has started keeps the old one. Needs operator."""
-    request, shown, checked = await _check(control, person, schedule_id, body)
+    request, night, shown, checked = await _check(control, person, schedule_id, body)
     if dry:
         return shown
     changed = await _write(
-        control, lambda tx, now: schedule_service.change(tx, person, shown.id, request, now, checked)
+        control, lambda tx, now: schedule_service.change(tx, person, shown.id, request, now, checked, night)
     )
-    return replace(changed, warnings=shown.warnings)
+    return replace(changed, warnings=shown.warnings, preview=shown.preview)
 
 
 @router.delete("/{schedule_id}", status_code=204, responses=REFUSED)
 async def delete_schedule(schedule_id: Key, person: AsPerson, control: Control) -> None:
-    """Delete a schedule and abort its unfinished work; needs the role operator."""
+    """Delete a schedule with its own window, and abort its unfinished work; needs the role operator."""
     await control.database.write(lambda tx: schedule_service.remove(tx, person, schedule_id, control.clock()))
 
 
@@ -213,23 +260,61 @@ async def run_schedule(
     return await _write(control, lambda tx, now: schedule_service.run_now(tx, person, schedule_id, request, now))
 
 
-async def _check(
-    control: State, person: Person, key: str, body: ScheduleRequest
-) -> tuple[ScheduleRequest, Schedule, int]:
-    """Check a definition outside the writer; return it with defaults, as it would be shown, and the team's revision."""
+async def _check(control: State, person: Person, key: str, body: ScheduleDefinition) -> Checked:
+    """Check a definition outside the writer."""
     settings = control.settings
     policy = options.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
-    request = replace(body, policy=policy)
+    request = ScheduleRequest(**{field.name: getattr(body, field.name) for field in fields(ScheduleRequest)})
+    request, night = replace(request, policy=policy), await _read_time(control, person, key, body)
 
-    def check(tx: Tx) -> tuple[ScheduleRequest, Schedule, int]:
-        schedule, revision = schedule_service.draft(tx, person, key, request, control.clock())
-        return request, _forecast(tx, schedule, control), revision
+    def check(tx: Tx) -> Checked:
+        schedule, revision = schedule_service.draft(tx, person, key, request, control.clock(), night=night)
+        shown = _forecast(tx, schedule, control, preview=True)
+        doubts = window_service.preview(night, control.clock(), 1).warnings if night else []
+        return Checked(request, night, replace(shown, warnings=[*doubts, *(shown.warnings or ())]), revision)
 
     return await agent_query.plan(control, check)
 
 
-def _forecast(tx: Tx, schedule: schedule_store.Schedule, control: State) -> Schedule:
-    return schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, control.clock()), control.clock())
+async def _read_time(control: State, person: Person, key: str, body: ScheduleDefinition) -> Occurrences | None:
+    """Return the own window of a definition that has a time."""
+    if bool(body.window) == bool(body.time):
+        raise ValidationFailed("window: give either a window, or a time such as 'sat 02:00'.", field="window")
+    if not body.time:
+        if name := next((name for name in ("time_zone", "duration_seconds", "blackouts") if getattr(body, name)), ""):
+            raise ValidationFailed(f"{name}: goes with a time; change the window '{body.window}' instead.", field=name)
+        return None
+    timing = own_window.Timing(body.time, body.time_zone, body.duration_seconds, body.blackouts)
+
+    def define(tx: Tx) -> tuple[WindowRequest, str]:
+        old = SCHEDULES.get_to_change(tx, person, key, body.team_id) if key else None
+        team_id, own = (
+            old.team_id if old else person.team_for("operator", "patch", body.team_id),
+            own_window.find(tx, old),
+        )
+        SCHEDULES.check_name(tx, team_id, body.name, body.description, old)
+        return own_window.define(tx, team_id, body.name, old, timing), own.id if own else ""
+
+    try:
+        return await read_definition(control, person, *await control.database.read(define))
+    except ValidationFailed as error:
+        if error.details.get("field") != "cron":
+            raise
+        raise ValidationFailed(f"time: {error.message.removeprefix('cron: ')}", field="time") from None
+
+
+def _forecast(tx: Tx, schedule: schedule_store.Schedule, control: State, *, preview: bool) -> Schedule:
+    now = control.clock()
+    shown = schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, now), now)
+    if not preview:
+        return shown
+    return replace(shown, preview=[*schedule_preview.describe(tx, schedule, shown, now), _report(tx, shown.team_id)])
+
+
+def _report(tx: Tx, team_id: str) -> str:
+    """Say whether a report is sent, without names: only admins may read notifications."""
+    count = sum(item.enabled and "digest" in item.rules for item in notification_store.of_teams(tx, [team_id]))
+    return f"The morning report is sent by {counted(count, 'notification')}." if count else NO_REPORT
 
 
 async def _write(control: State, step: Callable[[Tx, datetime], schedule_store.Schedule]) -> Schedule:

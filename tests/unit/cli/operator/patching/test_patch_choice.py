@@ -4,6 +4,7 @@ import pytest
 
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.errors import SettingsError
+from nanny_ops.protocol import probe_text
 
 
 @pytest.mark.parametrize(
@@ -33,13 +34,13 @@ def test_numbers_and_ranges_are_told_apart() -> None:
     ],
 )
 def test_probes(text: str, fields: dict[str, object]) -> None:
-    assert patch_choice.probe(text) == {"kind": text.partition(":")[0], **fields}
+    assert probe_text.parse(text) == {"kind": text.partition(":")[0], **fields}
 
 
 @pytest.mark.parametrize("text", ["", "ping:a", "tcp:web", "load:x", "command:'a"])
 def test_what_is_no_probe_is_refused(text: str) -> None:
     with pytest.raises(SettingsError, match="is not a probe"):
-        patch_choice.probe(text)
+        probe_text.parse(text)
 
 
 def test_hooks_say_what_their_failure_means() -> None:

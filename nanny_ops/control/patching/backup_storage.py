@@ -1,0 +1,63 @@
+"""The storage for a guest's backup, where an order leaves the choice to the control plane."""
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import storage_store
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.fleet.store.storage_store import Storage
+from nanny_ops.control.orders import capacity as order_capacity
+from nanny_ops.protocol.policy import JobToken
+from nanny_ops.protocol.volume import MIN_FREE_BYTES
+
+#: How full a storage may be after the backup. On many nodes the only one for backups is the root file system, several
+#: guests are patched at once, and no backup is ever deleted for a new one.
+FULLEST = 0.8
+NONE_FITS = "No storage of its node takes backups and has room for one; add one, or name one as the backup storage."
+_SIZE = re.compile(r"(?:^|,)size=([0-9]+(?:\.[0-9]+)?)([KMGT]?)(?:,|$)")
+
+
+def of_guest(tx: Tx, agent: Agent, guest: Guest | None) -> str:
+    """Return the storage for the backup of a guest; empty for a host, or if none fits."""
+    if guest is None:
+        return ""
+    storages = tx.found(("storages by node", guest.scope), lambda: by_node(tx, guest.scope))
+    rules = policies.get_policy(tx, agent)
+    return choose(guest.body, storages.get(guest.node, {}), rules.job_token if rules else None)
+
+
+def by_node(tx: Tx, scope: str) -> dict[str, dict[str, Storage]]:
+    """Return the storages of a scope by node and name."""
+    found: dict[str, dict[str, Storage]] = {}
+    for (node, name), row in storage_store.of_scope(tx, scope).items():
+        found.setdefault(node, {})[name] = row
+    return found
+
+
+def choose(config: Mapping[str, Any], storages: Mapping[str, Storage], token: JobToken | None) -> str:
+    """Return the storage of the guest's last backup, else a Backup Server, else the emptiest; empty if none fits."""
+    last, needed = (config.get("backup") or {}).get("last_volume", "").partition(":")[0], _size(config)
+
+    def room(storage: Storage) -> float:
+        return storage.total * FULLEST - storage.used if storage.total and storage.used is not None else 0
+
+    def rank(storage: Storage) -> tuple[bool, bool, bool, float, str]:
+        # One that the token may not write to comes last and not never, so that the forecast names the privilege.
+        allowed = not (token and token.lacks(f"/storage/{storage.name}", "Datastore.AllocateSpace"))
+        return allowed, storage.name == last, storage.kind == "pbs", room(storage), storage.name
+
+    usable = [item for item in storages.values() if item.status == "available" and "backup" in item.content.split(",")]
+    best = max((storage for storage in usable if room(storage) >= needed), key=rank, default=None)
+    return best.name if best else ""
+
+
+def _size(config: Mapping[str, Any]) -> float:
+    """Return the bytes that a backup may take: the size of the disks, or twice that of the last one if that is less."""
+    disks = (_SIZE.search(str(value)) for key, value in config.items() if order_capacity.DISK.fullmatch(key))
+    whole = sum(float(size[1]) * 1024 ** " KMGT".index(size[2] or " ") for size in disks if size)
+    last = 2 * (config.get("backup") or {}).get("last_size", 0)
+    return max(float(MIN_FREE_BYTES), min(filter(None, (whole, last)), default=0))

@@ -1,0 +1,58 @@
+"""The canary of a rollout: a target that has updates, and whose failure hurts least. Each plan chooses it anew."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.protocol.rollout import PlannedTarget
+
+TAG, PRODUCTION = "canary", frozenset({"prod", "production"})
+TAGGED = f"The tag {TAG} chose it."
+SPARE = "It has updates, and is neither tagged prod nor under HA."
+NO_SPARE = f"All that have updates are tagged prod, under HA or hosts; to choose one yourself, tag it {TAG}."
+NO_UPDATES = "No target is known to have updates; the canary is chosen again for each run."
+
+
+def choose(
+    tx: Tx, targets: Sequence[Candidate], plans: Mapping[Place, PlannedTarget], now: datetime
+) -> dict[Place, str]:
+    """Return the canaries with the reason: those tagged so that have updates, else the one best suited.
+
+    Even a poor canary is better than none, with which several targets would be patched at once.
+    """
+    # A canary that cannot begin would halt the rollout.
+    ready = [target for target in targets if _can_begin(tx, target, now)] or targets
+    due = [target for target in ready if plans[target.place].packages]
+    if tagged := [target for target in due if TAG in target.tags]:
+        return {target.place: TAGGED for target in tagged}
+    wanted = Counter(package.name for target in targets for package in plans[target.place].packages or ())
+
+    def rank(target: Candidate) -> tuple[bool, bool, bool, bool, int, int]:
+        plan = plans[target.place]
+        tried = sum(wanted[package.name] for package in plan.packages or ())
+        is_safe, vmid = plan.protection == "snapshot", target.guest.vmid if target.guest else 0
+        return _is_spare(tx, target), TAG in target.tags, plan.packages is None, is_safe, tried, -vmid
+
+    best = max(due or ready, key=rank, default=None)
+    if best is None:
+        return {}
+    return {best.place: NO_UPDATES if not due else SPARE if _is_spare(tx, best) else NO_SPARE}
+
+
+def _can_begin(tx: Tx, target: Candidate, now: datetime) -> bool:
+    agent = target.agent
+    return agent is not None and not (agent.last_seen and is_silent(agent, now)) and not _fact(tx, target, "lock")
+
+
+def _is_spare(tx: Tx, target: Candidate) -> bool:
+    return target.guest is not None and PRODUCTION.isdisjoint(target.tags) and not _fact(tx, target, "ha_state")
+
+
+def _fact(tx: Tx, target: Candidate, name: str) -> object:
+    guest = target.guest and proxmox_store.known_guest(tx, target.guest.scope, target.guest.vmid)
+    return guest.body.get(name) if guest else None

@@ -1,0 +1,46 @@
+"""The next run of a schedule in plain words, by the targets and updates of today."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.schedules import terms as schedule_terms
+from nanny_ops.control.schedules.store.schedule_store import Schedule
+from nanny_ops.control.windows import occurrence
+from nanny_ops.errors import NannyError
+from nanny_ops.protocol import plan_words
+from nanny_ops.protocol import schedule as wire
+from nanny_ops.protocol.plural import counted
+
+OPEN_NOW = "The window is open now, so the work begins at once."
+
+
+def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:
+    """Return when it runs next and what it then does; that plans a rollout, so keep it out of the writer."""
+    lines = [*_when(tx, shown, now), *_work(tx, schedule, shown, now)]
+    if shown.approvers:
+        lines.append(f"Nothing begins until {counted(shown.approvers, 'user has', 'users have')} approved the plan.")
+    return lines
+
+
+def _when(tx: Tx, shown: wire.Schedule, now: datetime) -> list[str]:
+    occurrences = occurrence.load(tx, shown.window_id)
+    current, last = occurrences.current(now), shown.last_run
+    has_run = current and last and datetime.fromisoformat(last.end) > current.start
+    lines = [OPEN_NOW] if current and not has_run and shown.state == "active" else []
+    if shown.next is None:
+        return lines or ["No further run is planned."]
+    start, end = (datetime.fromisoformat(at) for at in (shown.next.local_start, shown.next.local_end))
+    return [*lines, f"The next run is on {start:%A, %Y-%m-%d, from %H:%M} to {end:%H:%M} ({shown.time_zone})."]
+
+
+def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:
+    if shown.maintenance is not None:
+        names = plan_words.join(sorted(host.name for host in schedule_terms.choose(tx, schedule).targets))
+        return [f"Node maintenance, one node after the other: {names or 'no node fits today'}."]
+    try:
+        plan = rollout_kind.preview(tx, schedule_terms.operator(schedule), schedule_terms.to_rollout(schedule), now)
+    except NannyError as error:
+        return [f"Nothing would be patched today: {error.message.removeprefix(str(error.details.get('field')) + ': ')}"]
+    return plan_words.describe(replace(plan, skipped=[item for item in plan.skipped if item.why != "gone"]))
