@@ -74,6 +74,7 @@ from nanny_ops.control.patching.api import prune as prune_api
 from nanny_ops.control.patching.api import reboot as reboot_api
 from nanny_ops.control.patching.api import result as result_api
 from nanny_ops.control.patching.pages import batch as batch_pages
+from nanny_ops.control.patching.pages import guest as guest_patch_pages
 from nanny_ops.control.patching.pages import hold as hold_pages
 from nanny_ops.control.patching.pages import package as package_pages
 from nanny_ops.control.playbooks import pages as playbook_pages
@@ -91,6 +92,7 @@ from nanny_ops.control.scripts.api import release as release_api
 from nanny_ops.control.scripts.api import script as script_api
 from nanny_ops.control.scripts.api import signature as signature_api
 from nanny_ops.control.windows import api as window_api
+from nanny_ops.control.windows.pages import window as window_pages
 
 #: Routes are matched in this order, so those that agents use most come first.
 ROUTERS = (
@@ -178,12 +180,14 @@ ROUTERS = (
     maintenance_pages.router,
     order_pages.router,
     batch_pages.router,
+    guest_patch_pages.router,
     hold_pages.router,
     package_pages.router,
     playbook_pages.router,
     rollout_pages.router,
     schedule_form_pages.router,
     schedule_pages.router,
+    window_pages.router,
     script_pages.router,
     missing.router,
 )

@@ -2,6 +2,9 @@
 
 from typing import Any, TypeVar
 
+from starlette.datastructures import FormData
+
+from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.page import Visit, parse
 
 T = TypeVar("T")
@@ -10,6 +13,12 @@ T = TypeVar("T")
 async def texts(visit: Visit) -> dict[str, str]:
     """Return the text fields of the form by name."""
     return {name: value for name, value in (await visit.request.form()).items() if isinstance(value, str)}
+
+
+def sent_before(visit: Visit) -> FormData:
+    """Return the form that was refused, if its page is being shown again; else an empty one."""
+    refused: FormState | None = getattr(visit.request.state, "refused", None)
+    return refused.sent if refused else FormData()
 
 
 async def read_record(visit: Visit, record: type[T], *names: str, **values: Any) -> T:

@@ -34,6 +34,8 @@ ENTRIES = (
     Entry("Fleet", "Events", "/console/events", "event"),
     Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches", "/console/maintenances")),
     Entry("Work", "Schedules", "/console/schedules", "calendar", related=("/console/new-schedule",)),
+    Entry("Work", "Windows", "/console/windows", "busy", related=("/console/new-window",)),
+    Entry("Work", "Holds", "/console/holds", "plain"),
     Entry("Work", "Rollouts", "/console/rollouts", "rings"),
     Entry("Work", "Investigations", "/console/investigations", "search"),
     Entry("Work", "Playbooks", "/console/playbooks", "play", related=("/console/playbook-runs",)),

@@ -3,6 +3,7 @@
 import re
 from calendar import day_name
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from nanny_ops.control.console.display import duration, plural, short, words
 from nanny_ops.protocol.order import Order
@@ -56,6 +57,15 @@ _POLICY = {
     **{f"protect {key}": label.lower() for key, label in PROTECTIONS.items()},
 }
 _CRON = re.compile(rf"(\d\d?) (\d\d?) \* \* (\*|(?:{'|'.join(DAYS)})(#[1-4])?(?:,(?:{'|'.join(DAYS)})(?(4)\4))*)")
+_EVENT = re.compile(r"([a-z,]+ )?([0-9]{1,2}):([0-9]{2})")
+
+
+class SimpleRule(NamedTuple):
+    """A start rule of days, their week in the month as cron writes it, and one time."""
+
+    days: list[str]
+    week: str
+    start: str
 
 
 def order_label(order: Order) -> str:
@@ -136,11 +146,26 @@ def window(rule: WindowRequest) -> str:
     return f"{_start(rule)} ({rule.time_zone}){length}"
 
 
+def simple_rule(cron: str) -> SimpleRule | None:
+    """Return the days and the time of ``0 2 * * sat`` or ``sat 02:00``; None for a rule that says more."""
+    line = cron.strip().lower()
+    if event := _EVENT.fullmatch(line):
+        line = f"{event[3]} {event[2]} * * {(event[1] or '*').strip()}"
+    if (match := _CRON.fullmatch(line)) is None:
+        return None
+    days = [day for day in DAYS if day in match[3] or match[3] == "*"]
+    return SimpleRule(days, match[4] or "", f"{int(match[2]):02}:{int(match[1]):02}")
+
+
 def _start(rule: WindowRequest) -> str:
-    if match := _CRON.fullmatch(rule.cron.lower()):
-        days = "day" if match[3] == "*" else ", ".join(DAYS[day[:3]] for day in match[3].split(","))
-        when = f"The {WEEKS[match[4]]} {days} of each month" if match[4] else f"Every {days}"
-        return f"{when} at {int(match[2]):02}:{int(match[1]):02}"
+    if simple := simple_rule(rule.cron):
+        days = (
+            "day"
+            if len(simple.days) == len(DAYS) and not simple.week
+            else ", ".join(map(DAYS.__getitem__, simple.days))
+        )
+        when = f"The {WEEKS[simple.week]} {days} of each month" if simple.week else f"Every {days}"
+        return f"{when} at {simple.start}"
     if rule.at:
         return f"Once, at {rule.at}"
     return f"By the rule {rule.cron or rule.rrule}" if rule.cron or rule.rrule else "By the events of a calendar"

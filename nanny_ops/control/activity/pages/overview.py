@@ -3,7 +3,7 @@
 from fastapi import Response
 
 from nanny_ops.control.activity import overview
-from nanny_ops.control.activity.pages import attention
+from nanny_ops.control.activity.pages import attention, first_steps
 from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.fleet.pages.guest import all_guests
@@ -21,6 +21,7 @@ async def show_overview(visit: AsVisit) -> Response:
     return visit.render(
         "overview.html",
         fleet=found,
+        steps=await first_steps.list_steps(visit, found, guests),
         guests=counts,
         silent=attention.silent_agents(found),
         problems=attention.list_items(found, counts),

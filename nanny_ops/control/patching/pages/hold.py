@@ -1,28 +1,94 @@
-"""Hold a package back on a guest or host, and release it."""
+"""Holds: their list, and the forms that add, change and release one."""
 
-from fastapi import Response
+from datetime import datetime
+from typing import Annotated
 
+from fastapi import Form, Response
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.http.page import Paging
+from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.api import hold as hold_api
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.package_exception import PackageException
 
 router = make_router("/console/holds")
-FIELDS = ("package", "reason", "guest_id", "agent_id", "expires_at")
+#: The scope of a hold by the field that names its object; without any it is for the whole team.
+SCOPES = {field: scope for scope, field in hold_admin.OBJECTS.items() if field}
+
+
+@router.get("")
+@directory.page("Holds", "patching#hold-a-package", also="pin freeze package")
+async def list_holds(visit: AsVisit, paging: Paging, ended: bool = False) -> Response:
+    """List the holds in force, or all."""
+    teams = visit.person.teams
+    listed = await hold_api.list_package_exceptions(visit.person, visit.control, paging, active=not ended)
+
+    def read(tx: Tx) -> dict[str, tuple[str, str, bool]]:
+        """Return for each hold what it is for, the address of that, and whether the person may change it."""
+        found = {}
+        for hold in listed.items:
+            label, url = f"the tag {hold.tag}" if hold.tag else "the whole team", ""
+            if hold.guest_id:
+                guest = proxmox_store.guest(tx, hold.guest_id, teams)
+                label, url = (guest.name, f"/console/guests/{guest.id}") if guest else ("a deleted guest", "")
+            elif hold.agent_id:
+                agent = agent_store.get(tx, hold.agent_id, teams)
+                label, url = (agent.hostname, f"/console/agents/{agent.id}") if agent else ("a deleted host", "")
+            team_id = hold_admin.visible(tx, visit.person, hold.id).team_id
+            found[hold.id] = label, url, hold.active and team_id in visit.person.teams_as("operator")
+        return found
+
+    return visit.render("hold_list.html", listed=listed, ended=ended, objects=await visit.control.database.read(read))
 
 
 @router.post("")
+@directory.action("Hold a package", "/console/holds")
 async def add_hold(visit: AsVisit) -> Response:
-    """Add an exception."""
+    """Add a hold for a guest, a host, a tag or the whole team."""
     sent = await visit.request.form()
-    values = {name: str(sent.get(name, "")).strip() for name in FIELDS}
-    request = parse(hold_api.NewPackageException, {**values, "scope": "guest" if values["guest_id"] else "host"})
-    held = await hold_api.create_package_exception(request, visit.person, visit.control, Response())
+    values = {name: str(sent.get(name, "")).strip() for name in ("package", "reason", "expires_at", *SCOPES)}
+    scope = next((scope for field, scope in SCOPES.items() if values[field]), "fleet")
+    person, team = visit.person, str(sent.get("team_id", ""))
+    person = person.within(person.team_for("operator", "patch", team)) if team else person
+    request = parse(hold_api.NewPackageException, {**values, "scope": scope})
+    held = await hold_api.create_package_exception(request, person, visit.control, Response())
     return visit.back(_notice(held, "held back"))
 
 
+@router.post("/{exception_id}/change")
+@directory.action("Change or extend a hold", "/console/holds")
+async def change_hold(
+    visit: AsVisit, exception_id: str, reason: Annotated[str, Form()] = "", expires_at: Annotated[str, Form()] = ""
+) -> Response:
+    """Replace a hold by one with another reason or end, in one transaction: no order starts without either."""
+
+    def replace_hold(tx: Tx, now: datetime) -> str:
+        row = hold_admin.visible(tx, visit.person, exception_id)
+        visit.person.require(row.team_id, "operator", "patch")
+        old = hold_admin.to_response(row, now)
+        if not old.active:
+            raise Conflict(f"The hold of {old.package} has ended; add a new one.")
+        # The field has only the day, and must not move an end that has a time of day.
+        end = old.expires_at if old.expires_at and old.expires_at[:10] == expires_at else expires_at
+        values = {name: getattr(old, name) for name in ("package", "scope", *SCOPES)}
+        request = parse(hold_api.NewPackageException, values | {"reason": reason.strip(), "expires_at": end})
+        if hold_admin.add(tx, visit.person.within(row.team_id), request, now)[0].id != old.id:
+            hold_admin.remove(tx, visit.person, old.id, now)
+        return old.package
+
+    package = await visit.control.database.write(lambda tx: replace_hold(tx, visit.control.clock()))
+    return visit.back(f"The hold of {package} is changed.")
+
+
 @router.post("/{exception_id}/remove")
+@directory.action("Release a hold", "/console/holds", also="remove")
 async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
-    """End an exception."""
+    """End a hold."""
     return visit.back(
         _notice(await hold_api.delete_package_exception(exception_id, visit.person, visit.control), "released")
     )

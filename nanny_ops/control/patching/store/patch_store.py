@@ -1,14 +1,15 @@
 """What patch orders did to packages, and their reports."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import asdict
 from typing import Any
 
 from sqlalchemy import insert, select
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import package_changes, patch_reports
+from nanny_ops.control.db.tables.core import operations, package_changes, patch_reports
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch import PackageChange
 
 FIELDS = ("name", "version", "old_version", "action", "security", "repository", "size")
@@ -43,3 +44,10 @@ def report_of(tx: Tx, order_id: str) -> dict[str, Any] | None:
     chosen = patch_reports.c.operation_id == order_id
     found: dict[str, Any] | None = tx.connection.execute(select(patch_reports.c.body).where(chosen)).scalar()
     return found
+
+
+def has_patched_guest(tx: Tx, teams: Collection[str]) -> bool:
+    """Return whether a patch of a guest, other than a dry run, has succeeded in these teams."""
+    done = (operations.c.kind == "patch") & (operations.c.status == Status.COMPLETED) & operations.c.vmid.is_not(None)
+    applied = operations.c.team_id.in_(teams) & (operations.c.request["mode"].as_string() == "apply")
+    return tx.connection.execute(select(operations.c.id).where(done, applied).limit(1)).first() is not None

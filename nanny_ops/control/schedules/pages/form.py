@@ -1,123 +1,143 @@
-"""Add a schedule together with its window, after a preview of its guests and runs."""
+"""One form that adds or changes a schedule, with its own window. Its preview makes all checks of the saving."""
 
-from dataclasses import dataclass, replace
-from datetime import time
-from typing import Annotated, Literal
+import re
+from dataclasses import asdict
+from typing import Any
 
-from annotated_types import Ge, Le
 from fastapi import Response
+from starlette.datastructures import FormData
 
-from nanny_ops.control.console import terms
+from nanny_ops.control.console import directory
+from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.form import FormState
-from nanny_ops.control.console.form_values import read_record, split
+from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
-from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import selection, selection_warning
-from nanny_ops.control.http import agent_query
-from nanny_ops.control.patching import options
-from nanny_ops.control.schedules import forecast as schedule_forecast
-from nanny_ops.control.schedules import schedule_service
-from nanny_ops.control.schedules.run import SCHEDULES
+from nanny_ops.control.schedules.api import schedule as schedule_api
+from nanny_ops.control.schedules.pages import fields as schedule_fields
 from nanny_ops.control.windows import api as window_api
-from nanny_ops.control.windows import window_service
+from nanny_ops.control.windows import store as window_store
+from nanny_ops.control.windows.pages import fields as window_fields
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import parse_stamp
-from nanny_ops.protocol.patch import Mode
-from nanny_ops.protocol.patch_order import Protect
-from nanny_ops.protocol.rollout import RebootRule
-from nanny_ops.protocol.schedule import ScheduleRequest
-from nanny_ops.protocol.window import Name
+from nanny_ops.protocol import careful, plan_words
+from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
+from nanny_ops.protocol.window import Blackouts, WindowRequest
 
-router = make_router("/console/new-schedule")
-#: Marks a window that is deleted with its schedule.
-OWN_WINDOW = "Added with its schedule in the console."
-#: Runs in the preview; share and bake time of a first ring.
-RUNS, CANARY = 3, {"name": "canary", "percent": 10, "bake_seconds": 900}
+router = make_router()
+#: Windows that the form offers.
+MAX_WINDOWS = 500
 
 
-@dataclass(frozen=True, kw_only=True)
-class Fields:
-    """The form, without its weekdays."""
-
-    name: Name
-    week: Literal["", "#1", "#2", "#3", "#4"] = ""
-    start: time
-    hours: Annotated[int, Ge(1), Le(24)]
-    time_zone: str
-    kinds: Literal["lxc", "qemu", "lxc qemu"]
-    tags: str = ""
-    pools: str = ""
-    nodes: str = ""
-    except_tags: str = ""
-    mode: Mode
-    security_only: bool = False
-    protect: Protect
-    reboot: RebootRule
-    canary: bool = False
-    approval: bool = False
-    team_id: str = ""
-
-
-@router.get("")
+@router.get("/new-schedule")
+@directory.page("New schedule", "schedules#the-first-patch-night", role="operator")
 async def show_form(visit: AsVisit) -> Response:
-    """Show the empty form."""
-    return visit.render("schedule_form.html", preview=None)
+    """Show the form with the careful defaults."""
+    return await _render(visit, None, sent_before(visit))
 
 
-@router.post("")
+@router.post("/new-schedule")
+@directory.action("Add a schedule", "/console/new-schedule", also="patch night")
 async def add_schedule(visit: AsVisit) -> Response:
-    """Show what the form means, or store window and schedule in one transaction."""
-    person, control, sent = visit.person, visit.control, await visit.request.form()
-    fields = await read_record(visit, Fields, *Fields.__annotations__)
-    fields = replace(fields, team_id=person.team_for("operator", "patch", fields.team_id))
-    window, request = (
-        _window(fields, [day for day in terms.DAYS if day in sent.getlist("days")]),
-        _terms(visit, fields),
+    """Show what the form means, or store schedule and window in one transaction."""
+    sent = await visit.request.form()
+    visit.person.team_for("operator", "patch", window_fields.text(sent, "team_id"))
+    return await _submit(visit, None, sent)
+
+
+@router.get("/schedules/{schedule_id}/edit")
+@directory.page("Edit a schedule", "schedules#control-a-schedule", role="operator")
+async def show_edit_form(visit: AsVisit, schedule_id: str) -> Response:
+    """Show the form with a schedule in it."""
+    old = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
+    return await _render(visit, old, sent_before(visit))
+
+
+@router.post("/schedules/{schedule_id}/edit")
+@directory.action("Change a schedule", "/console/schedules", also="edit rings probes blackouts")
+async def change_schedule(visit: AsVisit, schedule_id: str) -> Response:
+    """Show what the form means, or replace the schedule."""
+    old = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
+    visit.person.require(old.team_id, "operator", "patch")
+    return await _submit(visit, old, await visit.request.form())
+
+
+async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Response:
+    person, control, dry = visit.person, visit.control, sent.get("step") != "save"
+    values = _when(sent, await _own_window(visit, old)) | schedule_fields.read(sent, _base(old, sent))
+    try:
+        body = parse(schedule_api.ScheduleDefinition, values | {"careful": False})
+        if old is None:
+            done = await schedule_api.create_schedule(body, person, control, Response(), dry)
+        else:
+            done = await schedule_api.replace_schedule(old.id, body, person, control, dry)
+    except ValidationFailed as error:
+        raise _in_terms_of_form(error, sent) from None
+    if not dry:
+        return visit.redirect(f"/console/schedules/{done.id}", f"Schedule {done.name} {'saved' if old else 'added'}.")
+    visit.request.state.refused = FormState(sent)
+    return await _render(visit, old, sent, done)
+
+
+def _base(old: Schedule | None, sent: FormData) -> ScheduleRequest:
+    """Return what the form starts from: the schedule, or the careful defaults that go with the chosen action."""
+    mode = "dry-run" if sent.get("mode") == "dry-run" else "apply"
+    return old or parse(ScheduleRequest, careful.terms({"name": "weekly", "window": "-", "policy": {"mode": mode}}))
+
+
+async def _own_window(visit: Visit, old: Schedule | None) -> WindowRequest:
+    if old is None or not old.time:
+        return window_fields.usual(str(console_view.zone_of(visit.request)))
+    return await window_api.get_window(old.window_id, visit.person, visit.control)
+
+
+def _when(sent: FormData, own: WindowRequest) -> dict[str, Any]:
+    if window := window_fields.text(sent, "window"):
+        typed = window_fields.read_blackouts(sent, own.blackouts)
+        if typed not in (asdict(own.blackouts), asdict(Blackouts())):
+            raise ValidationFailed("window: a shared window has its own blackouts; add them there.", field="window")
+        return {"window": window}
+    found = window_fields.read(sent, own)
+    if not found["cron"]:
+        raise ValidationFailed("rule: add a window with this rule under Windows, and choose it here.", field="rule")
+    return {"time": found["cron"]} | {name: found[name] for name in ("duration_seconds", "time_zone", "blackouts")}
+
+
+def _in_terms_of_form(error: ValidationFailed, sent: FormData) -> ValidationFailed:
+    """Name a ring or probe by its row: the API counts from 0, and without the rows that are removed."""
+    if error.details.get("field") == "time":
+        return ValidationFailed(f"rule: {error.message.removeprefix('time: ')}", field="rule")
+    match = re.match(r"(?:policy\.)?(rings|probes)\.([0-9]+)\.?(\w*)[^:]*: ", error.message)
+    numbers = [number for number, row in window_fields.rows(sent, match[1]) if row.get("")] if match else []
+    if not match or int(match[2]) >= len(numbers):
+        return error
+    number = numbers[int(match[2])]
+    row = f"{match[1]}.{number}"
+    field = f"{row}.{match[3]}" if f"{row}.{match[3]}" in sent else row
+    return ValidationFailed(f"{match[1][:-1].capitalize()} {number + 1}: {error.message[match.end() :]}", field=field)
+
+
+async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: Schedule | None = None) -> Response:
+    teams, base = [old.team_id] if old else visit.person.teams_as("operator"), _base(old, FormData())
+    windows, _ = await visit.control.database.read(lambda tx: window_store.page(tx, teams, MAX_WINDOWS, 0))
+    choices = {window.id: window.name for window in windows} | ({old.window_id: old.window} if old else {})
+    if old and old.time:
+        del choices[old.window_id]
+    return visit.render(
+        "schedule_form.html",
+        old=old,
+        base=base,
+        rows=schedule_fields.shown(base, sent),
+        time=window_fields.shown(await _own_window(visit, old), sent),
+        windows=choices,
+        preview=preview,
+        warnings=plan_words.unsaid(preview.warnings or (), preview.preview or ()) if preview else [],
+        is_usual=_is_usual(old, preview, base) and not (sent and preview is None),
     )
-    runs = await window_api.preview_new_window(window, person, control, RUNS)
-    if sent.get("step") != "add":
-        chosen = await control.database.read(
-            lambda tx: selection.choose(tx, fields.team_id, request.select, request.exclude, start_stopped=False)
-        )
-        starts = [parse_stamp(run.start) for run in runs.occurrences]
-        warnings = await agent_query.plan(
-            control, lambda tx: schedule_forecast.of_request(tx, fields.team_id, request, starts, visit.now)
-        )
-        unmatched = await control.database.read(
-            lambda tx: selection_warning.find(tx, fields.team_id, request.select, request.exclude, chosen.targets)
-        )
-        visit.request.state.refused = FormState(sent)
-        values = {"window": window, "runs": runs, "chosen": chosen, "warnings": [*runs.warnings, *unmatched, *warnings]}
-        return visit.render("schedule_form.html", preview=request, **values)
-
-    def write(tx: Tx) -> str:
-        SCHEDULES.check_name(tx, fields.team_id, fields.name, "", None)
-        window_service.create(tx, person, window, control.clock())
-        return schedule_service.create(tx, person, request, control.clock()).id
-
-    return visit.redirect(f"/console/schedules/{await control.database.write(write)}", "Schedule added.")
 
 
-def _window(fields: Fields, days: list[str]) -> window_api.WindowDefinition:
-    if not days:
-        raise ValidationFailed("Tick at least one day.", field="days")
-    cron = f"{fields.start.minute} {fields.start.hour} * * {','.join(day + fields.week for day in days)}"
-    values = {"name": fields.name, "description": OWN_WINDOW, "time_zone": fields.time_zone, "team_id": fields.team_id}
-    return parse(window_api.WindowDefinition, {**values, "cron": cron, "duration_seconds": fields.hours * 3600})
-
-
-def _terms(visit: Visit, fields: Fields) -> ScheduleRequest:
-    values = {
-        "name": fields.name,
-        "window": fields.name,
-        "select": {name: split(getattr(fields, name)) for name in ("kinds", "tags", "pools", "nodes")},
-        "exclude": {"tags": split(fields.except_tags)},
-        "policy": {"mode": fields.mode, "security_only": fields.security_only, "protect": fields.protect},
-        "reboot": fields.reboot if fields.mode == "apply" else "never",
-        "rings": [CANARY] if fields.canary else [],
-        "approvers": int(fields.approval),
-        "team_id": fields.team_id,
-    }
-    request, settings = parse(ScheduleRequest, values), visit.control.settings
-    policy = options.with_defaults(request.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
-    return replace(request, policy=policy)
+def _is_usual(old: Schedule | None, preview: Schedule | None, base: ScheduleRequest) -> bool:
+    """Return whether a new schedule has the careful defaults, so that its options stay folded away."""
+    if old is not None or preview is None:
+        return old is None
+    names = ("mode", "protect", "backup_storage", "probes", "security_only", "exclude")
+    same = all(getattr(preview.policy, name) == getattr(base.policy, name) for name in names)
+    return same and (preview.rings, preview.reboot, preview.approvers) == (base.rings, base.reboot, base.approvers)

@@ -2,19 +2,18 @@
 
 from calendar import Calendar
 from collections import defaultdict
-from contextlib import suppress
 from datetime import date, timedelta
 from typing import Annotated, Any
 
 from fastapi import Form, Query, Response
 
+from nanny_ops.control.console import directory
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.schedules.api import schedule as schedule_api
-from nanny_ops.control.schedules.pages.form import OWN_WINDOW
 from nanny_ops.control.windows import api as window_api
-from nanny_ops.errors import Conflict
+from nanny_ops.protocol import plan_words
 from nanny_ops.protocol.schedule import CalendarEntry, ScheduleRunRequest
 
 router = make_router()
@@ -34,6 +33,7 @@ TONES = {
 
 
 @router.get("/schedules")
+@directory.page("Schedules", "schedules", also="calendar patch night")
 async def list_schedules(visit: AsVisit, paging: Paging, month: Month = "") -> Response:
     """Show a month of all schedules, and their list."""
     listed = await schedule_api.list_schedules(visit.person, visit.control, paging)
@@ -41,16 +41,19 @@ async def list_schedules(visit: AsVisit, paging: Paging, month: Month = "") -> R
 
 
 @router.get("/schedules/{schedule_id}")
+@directory.page("Schedule", "schedules#control-a-schedule")
 async def show_schedule(visit: AsVisit, schedule_id: str, paging: Paging, month: Month = "") -> Response:
     """Show a schedule with its window, its month and its runs."""
-    schedule = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
+    schedule = await schedule_api.get_schedule(schedule_id, visit.person, visit.control, preview=True)
     window = await window_api.get_window(schedule.window_id, visit.person, visit.control)
+    warnings = plan_words.unsaid(schedule.warnings or (), schedule.preview or ())
     runs = await schedule_api.list_schedule_runs(schedule.id, visit.person, visit.control, paging)
     calendar = await _calendar(visit, month, schedule.id)
-    return visit.render("schedule.html", schedule=schedule, window=window, runs=runs, **calendar)
+    return visit.render("schedule.html", schedule=schedule, window=window, warnings=warnings, runs=runs, **calendar)
 
 
 @router.post("/schedules/{schedule_id}/pause")
+@directory.action("Pause a schedule", "/console/schedules")
 async def pause_schedule(visit: AsVisit, schedule_id: str, until: Annotated[str, Form(max_length=64)] = "") -> Response:
     """Pause a schedule."""
     await schedule_api.pause_schedule(schedule_id, visit.person, visit.control, schedule_api.Pause(until=until))
@@ -58,6 +61,7 @@ async def pause_schedule(visit: AsVisit, schedule_id: str, until: Annotated[str,
 
 
 @router.post("/schedules/{schedule_id}/resume")
+@directory.action("Resume a schedule", "/console/schedules")
 async def resume_schedule(visit: AsVisit, schedule_id: str) -> Response:
     """End a pause or a skip."""
     await schedule_api.resume_schedule(schedule_id, visit.person, visit.control)
@@ -65,6 +69,7 @@ async def resume_schedule(visit: AsVisit, schedule_id: str) -> Response:
 
 
 @router.post("/schedules/{schedule_id}/skip")
+@directory.action("Skip the next run of a schedule", "/console/schedules")
 async def skip_schedule(visit: AsVisit, schedule_id: str) -> Response:
     """Skip the next occurrence."""
     await schedule_api.skip_schedule(schedule_id, visit.person, visit.control)
@@ -72,6 +77,7 @@ async def skip_schedule(visit: AsVisit, schedule_id: str) -> Response:
 
 
 @router.post("/schedules/{schedule_id}/run")
+@directory.action("Run a schedule now", "/console/schedules")
 async def run_schedule(visit: AsVisit, schedule_id: str, force: Annotated[bool, Form()] = False) -> Response:
     """Run a schedule now."""
     schedule = await schedule_api.run_schedule(
@@ -81,14 +87,11 @@ async def run_schedule(visit: AsVisit, schedule_id: str, force: Annotated[bool, 
 
 
 @router.post("/schedules/{schedule_id}/delete")
+@directory.action("Delete a schedule", "/console/schedules")
 async def delete_schedule(visit: AsVisit, schedule_id: str) -> Response:
     """Delete a schedule, and the window that was added with it unless another schedule uses it."""
     schedule = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
-    window = await window_api.get_window(schedule.window_id, visit.person, visit.control)
     await schedule_api.delete_schedule(schedule.id, visit.person, visit.control)
-    if window.description == OWN_WINDOW:
-        with suppress(Conflict):
-            await window_api.delete_window(window.id, visit.person, visit.control)
     return visit.redirect("/console/schedules", f"Schedule {schedule.name} deleted.")
 
 

@@ -24,3 +24,20 @@ def test_a_pattern_without_a_known_package_is_held_with_a_hint(console: TestClie
     assert "matches no package" in page
     again = fleet.post("/api/package-exceptions", json={"package": "zlib*", "reason": "vendor"})
     assert (again.status_code, "matches no package" in again.json()["hint"]) == (201, True)
+
+
+def test_the_list_adds_changes_and_releases(console: TestClient, fleet: TestClient) -> None:
+    page, path = "/console/holds", "/api/package-exceptions?active=true"
+    assert "Release nginx for the tag web?" in submit(console, page, page, package="nginx", reason="a", tag="Web").text
+    body = {"package": "zlib", "reason": "b", "scope": "guest", "guest_id": "guest-100"}
+    old = fleet.post("/api/package-exceptions", json=body | {"expires_at": "2030-01-07T12:00:00Z"}).json()
+    assert "Release zlib for web1?" in console.get(page).text
+    change = f"{page}/{old['id']}/change"
+    assert "must be in the future" in submit(console, page, change, reason="c", expires_at="2020-01-01").text
+    assert "is changed" in submit(console, page, change, reason="c", expires_at="2030-01-07").text
+    (new,) = [row for row in fleet.get(path).json()["items"] if row["package"] == "zlib"]
+    assert (new["reason"], new["guest_id"], new["expires_at"]) == ("c", "guest-100", old["expires_at"])
+    submit(console, page, f"{page}/{new['id']}/change", reason="c", expires_at="2030-01-07")
+    assert fleet.get(path).json()["total"] == 2  # saving it unchanged does not end it
+    assert "has ended" in submit(console, page, change, reason="d").text
+    assert "released" in console.get(f"{page}?ended=true").text

@@ -1,65 +1,111 @@
-"""Adding and deleting a schedule."""
+"""Adding, changing and deleting a schedule."""
 
-import re
 from typing import Any
 
 from fastapi.testclient import TestClient
 
+from tests.support.form_fields import fields_of
 from tests.support.operator_client import sign_in_as, submit
 
 PAGE = "/console/new-schedule"
 FORM = {
-    "name": "web", "week": "#2", "days": ["sat"], "start": "02:30", "hours": "3", "time_zone": "Europe/Berlin",
-    "kinds": "lxc", "tags": "web, db", "except_tags": "prod", "mode": "apply", "protect": "prefer-snapshot",
-    "reboot": "if-required", "canary": "true", "approval": "true", "step": "add",
+    "name": "web", "week": "#2", "start": "02:30", "time_zone": "Europe/Berlin", "kinds": "lxc", "tags": "web, db",
+    "except_tags": "prod", "approvers": "1", "step": "save",
 }  # fmt: skip
 
 
-def send(console: TestClient, **changes: Any) -> Any:
-    return submit(console, PAGE, PAGE, **FORM | changes)
+def send(console: TestClient, page: str = PAGE, **changes: Any) -> Any:
+    """Send a form as a browser does: with all that it shows."""
+    return submit(console, page, page, **fields_of(console.get(page).text, page) | changes)
 
 
 def windows(fleet: TestClient) -> list[str]:
     return [window["cron"] for window in fleet.get("/api/windows").json()["items"]]
 
 
+def alert(page: Any) -> str:
+    return page.text.partition('role="alert">')[2].partition("</p>")[0]
+
+
+def definition(fleet: TestClient, name: str) -> dict[str, Any]:
+    found = fleet.get(f"/api/schedules/{name}").json()
+    return {key: value for key, value in found.items() if not key.endswith(("id", "_at", "last_run"))}
+
+
+def test_the_untouched_form_gives_what_the_short_request_gives(console: TestClient, fleet: TestClient) -> None:
+    send(console, step="save")
+    by_form = definition(fleet, "weekly")
+    fleet.delete("/api/schedules/weekly")
+    fleet.post("/api/schedules", json={"name": "weekly", "time": "sat 02:00"})
+    assert by_form == definition(fleet, "weekly")
+    assert [probe["kind"] for probe in by_form["policy"]["probes"]] == ["services"]
+
+
 def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
-    preview = re.sub(r">\s+<", "><", send(console, step="preview").text)
-    for words in ("The second Saturday of each month at 02:30", "2026-02-14 01:30 UTC", "<dd><bdi>web2</bdi></dd>"):
+    preview = send(console, **FORM | {"step": "preview", "except_tags": ""}).text
+    for words in ("Saturday, 2026-02-14, from 02:30 to 06:30 (Europe/Berlin)", "Patched: web1", "Left out: web2."):
         assert words in preview
     assert ('value="web, db"' in preview, windows(fleet)) == (True, [])
-    page = send(console)
+    page = send(console, **FORM)
     assert "Containers with tag web or db" in page.text
-    (made,) = fleet.get("/api/schedules").json()["items"]
+    assert "Run web now? It installs updates on containers with tag web or db, except those with tag prod." in page.text
+    made = definition(fleet, "web")
     assert (made["exclude"]["tags"], made["reboot"], made["approvers"]) == (["prod"], "if-required", 1)
-    assert (made["rings"][0]["percent"], windows(fleet)) == (10, ["30 2 * * sat#2"])
+    assert windows(fleet) == ["30 2 * * sat#2"]
     assert "web deleted" in submit(console, page.url.path, f"{page.url.path}/delete").text
     assert windows(fleet) == []
 
 
-def test_a_refused_schedule_leaves_no_window(console: TestClient, fleet: TestClient) -> None:
-    send(console)
+def test_the_preview_refuses_what_the_saving_refuses(console: TestClient, fleet: TestClient) -> None:
+    send(console, **FORM)
     for changes, words in (
         ({"name": "web"}, "There is a schedule"),
-        ({}, "web"),  # the same guests at the same time
+        ({}, "also patches"),
+        ({"tags": "none"}, "no target fits"),
         ({"days": []}, "Tick at least one day"),
         ({"time_zone": "Berlin/Europe"}, "Time zone: "),
-        ({"hours": "0"}, "Hours: "),
+        ({"duration_seconds": "long"}, "Length: "),
         ({"start": "25:00"}, "Start: "),
+        ({"rule": "sat 25:00"}, "Rule: "),
         ({"name": "a/b"}, "Name: "),
+        ({"vmids": "web1"}, "VMIDs: "),
+        ({"dates.0.start": "24.12."}, "is not a date"),
+        ({"dates.0.reason": "Freeze"}, "no first day"),
+        ({"rings.0": "", "rings.2": "all"}, "Ring 3: the ring before takes all"),
+        ({"rings.2.tags": "db"}, "Choose what this ring takes"),
+        ({"probes.1": "tcp", "probes.1.subject": "http"}, "is not a probe"),
+        ({"probes.1": "unit"}, "Probe 2: "),
     ):
-        page = send(console, **{"name": "other"} | changes)
-        assert words in page.text.partition('role="alert">')[2].partition("</p>")[0], changes
-    assert send(sign_in_as(fleet, "viewer"), name="other").status_code == 403
+        for step in ("preview", "save"):
+            assert words in alert(send(console, **FORM | {"name": "other", "step": step} | changes)), (changes, step)
+    assert submit(sign_in_as(fleet, "viewer"), PAGE, PAGE, name="other").status_code == 403
     assert len(windows(fleet)) == 1
 
 
-def test_a_window_of_the_api_outlives_its_schedule(console: TestClient, fleet: TestClient) -> None:
-    fleet.post("/api/windows", json={"name": "web", "cron": "0 3 * * *", "duration_seconds": 60})
-    fleet.post("/api/schedules", json={"name": "web", "window": "web", "policy": {"mode": "apply"}, "all": True})
-    assert "web deleted" in submit(console, "/console/schedules", "/console/schedules/web/delete").text
+def test_an_edit_keeps_what_the_form_does_not_show(console: TestClient, fleet: TestClient) -> None:
+    probe = {"kind": "http", "port": 80, "body": "Welcome", "timeout_seconds": 30}
+    policy = {"mode": "apply", "dist_upgrade": True, "probes": [probe]}
+    rings = [{"percent": 10, "accept": ["partial"], "names": ["a b"], "bake_seconds": 90}]
+    body = {"name": "web", "time": "mon..fri 22:30", "policy": policy, "rings": rings, "select": {"os": ["debian"]}}
+    fleet.post("/api/schedules", json=body | {"careful": False, "description": "mine", "wait_seconds": 60})
+    before = definition(fleet, "web")
+    page = f"/console/schedules/{fleet.get('/api/schedules/web').json()['id']}/edit"
+    assert "Schedule web saved" in send(console, page, step="save").text
+    assert definition(fleet, "web") == before
+    changes = {"rings.0": "", "rings.1": "canary", "probes.1": "tcp", "probes.1.subject": "5432", "holidays": "DE"}
+    send(console, page, step="save", rule="", days=["sun"], **changes, **{"dates.0.start": "2026-02-01"})
+    after, window = definition(fleet, "web"), fleet.get("/api/windows/web").json()
+    assert [(ring["canary"], ring["accept"]) for ring in after["rings"]] == [(True, [])]
+    assert [(item["port"], item["body"]) for item in after["policy"]["probes"]] == [(80, "Welcome"), (5432, "")]
+    assert (window["cron"], window["blackouts"]["holidays"]) == ("sun 02:00", ["DE"])
+    assert after["next"]["start"].startswith("2026-02-08")
+
+
+def test_a_shared_window_outlives_its_schedule(console: TestClient, fleet: TestClient) -> None:
+    key = fleet.post("/api/windows", json={"name": "web", "cron": "0 3 * * *", "duration_seconds": 60}).json()["id"]
+    assert "has its own blackouts" in alert(send(console, window=key, holidays="US", step="save"))
+    page = send(console, window=key, step="save").url.path
+    assert "the blackouts of <bdi>web" in console.get(f"{page}/edit").text
+    send(console, f"{page}/edit", step="save", reboot="never")
+    assert "weekly deleted" in submit(console, page, f"{page}/delete").text
     assert windows(fleet) == ["0 3 * * *"]
-
-
-def test_the_preview_says_what_will_not_work(console: TestClient) -> None:
-    assert "web2: The agent on pve2 (version 1) cannot do this: protect." in send(console, step="preview").text

@@ -1,0 +1,85 @@
+"""The steps from an empty console to the first patch night, with those that are done ticked off."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+
+from nanny_ops.control.activity.overview import Overview
+from nanny_ops.control.console.display import instant, plural, short
+from nanny_ops.control.console.page import Visit
+from nanny_ops.control.fleet.guest_search import Entry
+from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts.canary import PRODUCTION
+
+#: How long after the first node the steps are shown; not everybody wants a schedule or a report.
+SHOWN_FOR = timedelta(days=30)
+
+
+@dataclass(frozen=True)
+class Step:
+    """A step; ``may`` says whether the person's role allows its action."""
+
+    title: str
+    is_done: bool
+    detail: str
+    action: str
+    url: str
+    may: bool = True
+
+
+async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> list[Step]:
+    """Return the steps; none once all are done, or a month after the first node has joined."""
+    person, joined = visit.person, [at for agent in fleet.agents if (at := instant(agent.enrolled_at))]
+    if joined and min(joined) < visit.now - SHOWN_FOR:
+        return []
+    patched, targets = await visit.control.database.read(
+        lambda tx: (patch_store.has_patched_guest(tx, person.teams), notification_store.of_teams(tx, person.teams))
+    )
+    operates, reports = bool(person.teams_as("operator")), any(to.enabled and "digest" in to.rules for to in targets)
+    nights = [item for item in fleet.schedules if item.policy.mode == "apply" and item.state != "finished"]
+    join = "One line, typed on the node, installs the agent and connects it."
+    night = f"Schedule {short(nights[0].name, 32)}." if nights else "A preview says what will happen to which guests."
+    report = "After each night it says what needs you, and what was installed."
+    steps = [
+        Step(
+            "Join a node", bool(fleet.agents), _joined(fleet) or join, "Show the join line", "/console/join", operates
+        ),
+        _updates(guests),
+        _first_patch(guests, is_done=patched, may=operates),
+        Step("Choose the night", bool(nights), night, "Add a schedule", "/console/new-schedule", operates),
+        Step(
+            "Say where the report goes",
+            reports,
+            report,
+            "Add an address",
+            "/console/notifications",
+            bool(person.teams_as("admin")),
+        ),
+    ]
+    return [] if all(step.is_done for step in steps) else steps
+
+
+def _joined(fleet: Overview) -> str:
+    return f"{plural(len(fleet.agents), 'agent')} joined." if fleet.agents else ""
+
+
+def _updates(guests: Sequence[Entry]) -> Step:
+    checked = [entry for entry in guests if entry.updates not in {"", "unknown"}]
+    due = sum(entry.updates != "up_to_date" for entry in checked)
+    detail = "The agent checks the running guests by itself; that installs nothing."
+    if checked:
+        detail = f"{plural(len(checked), 'guest')} checked, {due} with updates."
+    return Step(
+        "See the updates", bool(checked), detail, "Show the guests", "/console/guests?sort=updates", bool(guests)
+    )
+
+
+def _first_patch(guests: Sequence[Entry], *, is_done: bool, may: bool) -> Step:
+    title, detail = "Patch one guest", "You see first how it is protected, and when it would be rolled back."
+    due = [entry for entry in guests if entry.status == "running" and entry.updates in {"pending", "security"}]
+    if spare := next((entry.guest for entry in due if PRODUCTION.isdisjoint(entry.tags)), None):
+        return Step(
+            title, is_done, detail, f"Try it on {short(spare.name, 20)}", f"/console/guests/{spare.id}/patch", may
+        )
+    return Step(title, is_done, detail, "Choose a guest", "/console/guests?sort=updates", may and bool(guests))

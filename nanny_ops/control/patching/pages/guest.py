@@ -1,0 +1,61 @@
+"""Patch one guest with the careful defaults. It is a rollout of one, since only a rollout reboots where required."""
+
+from typing import Annotated
+
+from fastapi import Form, Response
+
+from nanny_ops.control.console import directory
+from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.rollouts import api as rollout_api
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol import careful, plan_words
+
+router = make_router("/console/guests/{guest_id}/patch")
+
+
+@router.get("")
+@directory.page("Patch a guest", "schedules#the-careful-defaults", role="operator")
+async def show_guest_patch(visit: AsVisit, guest_id: str) -> Response:
+    """Say what a patch would do, or why there can be none."""
+    guest = await _find(visit, guest_id)
+    try:
+        plan = await rollout_api.plan_rollout(_request(guest), visit.person, visit.control)
+    except ValidationFailed as error:
+        return visit.render("guest_patch.html", guest=guest, plan=None, obstacle=_why(guest, error))
+    described = plan_words.describe(plan)
+    warnings = plan_words.unsaid([f"{guest.name}: {text}" for text in plan.warnings(brief=True)], described)
+    return visit.render("guest_patch.html", guest=guest, plan=plan, described=described, warnings=warnings)
+
+
+@router.post("")
+@directory.action("Patch a guest", "/console/guests", also="install updates careful")
+async def patch_guest(visit: AsVisit, guest_id: str, key: Annotated[str, Form(max_length=64)] = "") -> Response:
+    """Start the patch."""
+    guest = await _find(visit, guest_id)
+    try:
+        rollout = await rollout_api.create_rollout(_request(guest), visit.person, visit.control, Response(), key)
+    except ValidationFailed as error:
+        raise Conflict(f"Nothing was ordered. {_why(guest, error)}") from None
+    return visit.redirect(f"/console/rollouts/{rollout.id}", f"The patch of {guest.name} has started.")
+
+
+async def _find(visit: Visit, guest_id: str) -> Guest:
+    guest = await visit.control.database.read(lambda tx: proxmox_store.guest(tx, guest_id, visit.person.teams))
+    if guest is None:
+        raise NotFound(f"There is no guest '{guest_id[:64]}'.")
+    return guest
+
+
+def _request(guest: Guest) -> rollout_api.RolloutOrder:
+    # Another cluster or host may have the same VMID.
+    where = {"clusters": [guest.cluster_pk]} if guest.cluster_pk else {"agents": [guest.reported_by]}
+    select = {"kinds": [guest.kind], "vmids": [guest.vmid], **where}
+    name = guest.name[:128] if guest.name.isprintable() else str(guest.vmid)
+    values = {"name": name, "select": select, "rings": [], "team_id": guest.team_id}
+    return parse(rollout_api.RolloutOrder, careful.terms(values))
+
+
+def _why(guest: Guest, error: ValidationFailed) -> str:
+    return error.message.rpartition(f"{guest.name} is left out: ")[2]

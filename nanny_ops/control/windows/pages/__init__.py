@@ -1,0 +1,1 @@
+"""The pages of the console of :mod:`nanny_ops.control.windows`."""

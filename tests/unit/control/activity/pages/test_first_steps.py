@@ -1,0 +1,41 @@
+"""The steps to the first patch night."""
+
+import re
+from datetime import datetime, timedelta
+
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.protocol.clock import micros
+from tests.support.console_site import Reporter
+from tests.support.operator_client import place_patch, sign_in_as
+from tests.unit.control.batch_site import TEAM
+
+
+def done(console: TestClient) -> list[str]:
+    return re.findall(r'<strong>([\w ]+)</strong><span class="sr-only"> \(done\)', console.get("/console").text)
+
+
+def test_each_step_is_ticked_off_by_what_has_happened(console: TestClient, fleet: TestClient) -> None:
+    stranger = sign_in_as(fleet, "operator", "other")
+    assert (done(stranger), 'href="/console/join"' in stranger.get("/console").text) == ([], True)
+    assert done(console) == ["Join a node"]
+    Reporter(fleet).finish(place_patch(fleet), "curl")
+    assert done(console) == ["Join a node", "See the updates"]
+    Reporter(fleet).finish(place_patch(fleet, "apply"), "curl")
+    fleet.post("/api/schedules", json={"name": "look", "time": "mon 02:00", "policy": {"mode": "dry-run"}})
+    assert done(console)[2:] == ["Patch one guest"]
+    fleet.post("/api/schedules", json={"name": "weekly", "time": "sun 02:00"})
+    assert done(console)[3:] == ["Choose the night"]
+    mail = notification_store.Target("n1", TEAM, "mail", rules=["digest"], enabled=True)
+    fleet.app.state.control.database.write_now(lambda tx: notification_store.add(tx, mail))
+    assert "morning report is sent by 1 notification" in str(fleet.get("/api/schedules/weekly?preview=true").json())
+    fleet.post("/api/schedules/weekly/skip")  # an event, so that the page is read again
+    assert "Your first patch night" not in console.get("/console").text
+
+
+def test_an_old_installation_is_not_asked(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    long_ago = micros(now - timedelta(days=31))
+    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", enrolled_at=long_ago))
+    assert "Your first patch night" not in console.get("/console").text
