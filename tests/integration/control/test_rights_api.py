@@ -41,6 +41,7 @@ READS = {
     "/(users|members|ssh-key)": ADMINS,
     "/(settings|audit)": ADMINS | {"token:read"},
     "/(stdout|stderr|steps|output|device)$": OUTPUT_READERS,
+    "^/console/guests/.*/patch$": OPERATORS,
     "/agent-identity": AGENTS,
     "/operations$": AGENT,
     "{script_id}/(script|sha256|signature|validate)$|{release_id}/|^/api/files": READERS | AGENTS,
@@ -88,8 +89,7 @@ REPORTS = {
     "qemu": GUEST | {"qemu_id": "8", "vmid": 8},
     "inventory": {"at": "2026-01-01T00:00:00Z", "node": "spare"},
 }
-SCHEDULE_FORM = {"days": "sat", "hours": 1, "time_zone": "UTC", "kinds": "lxc", "protect": "none", "reboot": "never"}
-SCHEDULE_FORM |= {"step": "add", "team_id": TEAM, **DRY}
+TIME_FORM = {"days": "sat", "start": "03:00", "duration_seconds": "1h", "step": "save", "team_id": TEAM}
 Request = dict[str, Any]
 
 
@@ -201,7 +201,8 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
         "/holds$": lambda: {"package": name, "reason": "x", "agent_id": site.agent},
         "/batches$": lambda: {"agent_id": site.agent},
         "/playbooks/": lambda: {"team_id": TEAM, "check": "true"},
-        "/new-schedule": lambda: {"name": name, "start": "03:00", **SCHEDULE_FORM},
+        "/new-(schedule|window)$|/edit$|^/console/windows/[^/]*$": lambda: {"name": name, **TIME_FORM, **DRY},
+        "/holds/.*/change": lambda: {"reason": name},
         "/(plan|preview|scope)$": lambda: site.body(collection.split("/")[0]),
         "}/": dict,
         "": lambda: site.body(collection),
