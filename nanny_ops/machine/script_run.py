@@ -32,6 +32,7 @@ EXIT_OUTCOMES = {
     5: ("blocked", Outcome.BLOCKED),
     6: ("quarantined", Outcome.QUARANTINED),
     7: ("disk_full", Outcome.DISK_FULL),
+    8: ("untested", Outcome.UNTESTED),
 }
 #: Bytes at the end of stderr that are searched for the reason, and the characters that are kept of its line.
 STDERR_END, REASON_LINE = 65_536, 2000
@@ -274,7 +275,19 @@ def evaluate(
         packages = parse(result.stdout)
     except ValueError as error:
         return Outcome.BAD_OUTPUT, str(error)
-    return Outcome.OK if packages else Outcome.NOTHING_TO_DO, _summary(len(packages), note.read(result.stdout).left)
+    notes = note.read(result.stdout)
+    outcome = Outcome.OK if packages or notes.restarted else Outcome.NOTHING_TO_DO  # a restart needs the probes too
+    return outcome, " ".join([_summary(len(packages), notes.left), *_restarts(notes)])
+
+
+def _restarts(notes: note.Notes) -> list[str]:
+    """Name the services that were restarted, and those that were left though a restart was ordered."""
+    left = [service.describe() for service in notes.stale if service.why]
+    return [
+        f"{start}: {', '.join(names[:NAMED])}{' and others' if len(names) > NAMED else ''}."
+        for start, names in (("Restarted", notes.restarted), ("Not restarted", left))
+        if names
+    ]
 
 
 def _summary(count: int, left: list[RemainingPackage]) -> str:

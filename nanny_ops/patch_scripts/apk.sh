@@ -3,6 +3,8 @@
 #
 #   apk.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--dist-upgrade] [--autoremove] [--conffiles=keep]
 #          [--lock-timeout=SECONDS] [--repair] [--verbose]
+#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
+#          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #
 # --security-only is refused: Alpine's indexes do not mark security updates. --conffiles=hold-back is refused: apk does
 # not report in advance which new files (*.apk-new) it would save next to modified ones. --dist-upgrade is "upgrade
@@ -17,6 +19,9 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/services.sh"
+. "${0%/*}/inventory.sh"
+. "${0%/*}/versions.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 options "$@"
@@ -161,6 +166,15 @@ plan "$@"
 cp "$work/exclude" "$work/staying"
 if $only_given || [ -s "$work/exclude" ]; then plan_others; fi
 
+# Alpine keeps no older versions, so a package whose version is withheld stays as it is.
+replan() {
+    if $dist_upgrade; then plan --available; else plan; fi
+    cut -f 1 "$work/withheld" | cat "$work/exclude" - >"$work/staying"
+    plan_others
+}
+prepare_limit
+limit_plan "$work/planned" "$work/now"
+
 package_errors() { # plan: its packages that apk named in an error, with the reason
     cat "$said.errors" "$said" | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { if ($3 != "") name[$1 "-" $3] = $1; next }
         /^ERROR: / { package = $0; sub(/^ERROR: /, "", package); why = package; sub(/: .*/, "", package); sub(/^[^ ]*: /, "", why)
@@ -209,6 +223,7 @@ why_left() { # name
     echo kept_back
 }
 leave
+report_limit "$work/plan" "$work/now"
 
 perform() {
     # shellcheck disable=SC2046 # names hold no blanks
@@ -226,6 +241,26 @@ perform() {
     explained=$(failed_scripts "$said" "$said.errors" | cat "$work/refused" - | grep -c .)
     if [ "$result" -le "$explained" ]; then result=0; fi
     return "$result"
+}
+
+# A repository keeps only its newest version, so one that none offers any more has the origin of the next newer one.
+list_inventory() {
+    # shellcheck disable=SC2046 # names hold no blanks
+    apk_ policy $(installed | cut -f 1) >/dev/null
+    awk -v OFS='\t' 'FILENAME == ARGV[1] {
+            if (/ policy:$/) { name = $1; has = 0 }
+            else if ($1 ~ /lib\/apk\/db\/installed/) has = 1
+            else if (/^    / && has && !(name in origin) && $1 !~ /^\/var\/tmp\/nanny-|^etc\/apk\/cache/) {
+                where = $NF; sub(/:\/\/[^\/]*@/, "://", where)
+                origin[name] = where ~ /\/(v[0-9.]+|latest-stable)\/(main|community)\/?$/ ? "Alpine" : where ~ /\/edge\/[a-z]+\/?$/ ? "Alpine edge" : where
+            }
+            next
+        }
+        function flush() { print field["P"], field["V"], field["A"], field["o"], "", "", origin[field["P"]]; split("", field) }
+        /^[PVAo]:/ { field[substr($0, 1, 1)] = substr($0, 3) } $0 == "" { flush() } END { flush() }' "$said" "$records/installed"
+}
+package_files() {
+    awk '/^P:/ { name = substr($0, 3) } /^F:/ { folder = substr($0, 3) } /^R:/ { print name "\t/" folder "/" substr($0, 3) }' "$records/installed"
 }
 
 after() {

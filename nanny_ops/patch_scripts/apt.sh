@@ -3,12 +3,14 @@
 #
 #   apt.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
+#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256] [--fixes=a,b]
+#          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
 # printed as notes. A dry run refreshes the indexes in a temporary directory and does not change the system. Excluded
 # packages are pinned in a temporary preferences file, not held, so a crash leaves nothing behind. Existing holds stay.
 # Exit codes: 0 done, 2 wrong arguments, 3 another system, 4 done in part, 5 another program holds a lock, 6 dpkg was
-# interrupted before or dependencies are not met, 7 not enough disk space, 100 apt-get failed; the list is always printed,
+# interrupted before or dependencies are not met, 7 not enough disk space, 8 halted for --versions, 100 apt-get failed; the list is always printed,
 # and the last line of stderr is the reason. If a repository or a package is not available, the others are upgraded all the
 # same, and the exit code is 4.
 self=apt.sh
@@ -17,6 +19,9 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/services.sh"
+. "${0%/*}/inventory.sh"
+. "${0%/*}/versions.sh"
 . "${0%/*}/apt_get.sh"
 . "${0%/*}/apt_cause.sh"
 . "${0%/*}/apt_index.sh"
@@ -24,6 +29,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_version.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_install.sh"
+. "${0%/*}/apt_inventory.sh"
 . "${0%/*}/apt_report.sh"
 
 # No program may ask questions: stdin is empty, and these settings are for programs that open the terminal themselves.
@@ -81,6 +87,8 @@ meant "$exclude" >"$work/exclude"
 meant "$only" >"$work/only"
 : >"$work/asking" # packages that would ask about a configuration file and are held back for it
 : >"$work/barred" # name, version, why: what could not be fetched or unpacked in this run; "failed" where it was dpkg
+: >"$work/versions"
+prepare_limit
 : >"$work/planned" # every plan of this run
 : >"$work/errors"  # last output of apt-get
 : >"$work/settled" # last output of dpkg
@@ -118,7 +126,7 @@ fi
 read_versions
 
 round=0
-while plan; do
+while limited_plan; do
     if [ "$conffiles" = keep ] || [ ! -s "$work/plan" ] || [ "$round" -ge 20 ]; then break; fi
     asking >"$work/more"
     [ -s "$work/more" ] || break
@@ -161,7 +169,7 @@ if [ "$code" -ne 0 ] && [ -z "$stopped$half$missed" ]; then # a hook of apt has 
     code=0 trouble=''
 fi
 if [ -n "$stopped$trouble" ] || [ "$code" -ne 0 ]; then
-    report_restarts
+    report_state false
     [ "$code" -ne 0 ] || code=100 # the rest went well
     echo "$self: apt-get ended with exit code $code${trouble:-$(describe_cause "$work/errors")}." >&2
     changes <"$work/changed"

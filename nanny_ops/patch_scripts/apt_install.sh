@@ -93,9 +93,10 @@ carry_out() {
         echo "Continuing without: $(cut -f 1 "$work/more" | tr '\n' ' ')"
     done
 }
+# shellcheck disable=SC2030 # view_lost is set for this plan only
 another_plan() { # no new removals: a barred version may be what would have prevented them
     cat "$work/more" >>"$work/barred"
-    (view_lost=true && plan) >"$work/replanned" 2>&1
+    (view_lost=true && limited_plan) >"$work/replanned" 2>&1
 }
 
 # The actual changes according to dpkg, with their repositories from the simulation.

@@ -58,7 +58,7 @@ plan() {
         fail "$refused" "apt-get cannot plan an upgrade$(describe_cause "$work/all" "$work/errors")."
     }
     simulated "$work/all" >"$work/possible"
-    if [ -s "$work/pinned" ]; then # what the exclusions change
+    if [ -s "$work/pinned" ] || [ -s "$work/withheld" ]; then # what the exclusions change
         apt-get -q -s -c "$work/plain.conf" "$@" </dev/null >"$work/simulation" 2>/dev/null
         simulated "$work/simulation"
     else
@@ -91,6 +91,13 @@ plan() {
         "$work/pinned" "$work/plan")
     [ -z "$broken" ] || fail 100 "$broken is excluded, but these packages cannot be upgraded without it."
 }
+replan() {
+    plan
+}
+limited_plan() {
+    plan
+    limit_plan "$work/plan" "$work/before"
+}
 # Select the requested upgrades. A reinstall of the same version is not an upgrade: apt-get repeats it in every run if
 # the index's fields differ from the package's. A downgrade, as by a pin above 1000, makes apt-get -y refuse the whole
 # plan.
@@ -115,7 +122,7 @@ may_remove() {
     [ -s "$work/removals" ] || return 0
     forced=$(awk -F '\t' '$3 != "" { next } FILENAME == ARGV[1] { goes[$1] = 1; next } !($1 in goes) { print $1 }
     ' "$work/unrestricted" "$work/possible" | grep -x -F -f "$work/removals" | join ' ')
-    if [ -n "$forced" ] && [ -s "$work/pinned" ]; then
+    if [ -n "$forced" ] && { [ -s "$work/pinned" ] || [ -s "$work/withheld" ]; }; then
         echo "Upgrades that remove packages are left, because the exclusions would cost these packages: $forced"
         return 1
     fi

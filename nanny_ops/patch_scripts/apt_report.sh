@@ -56,6 +56,7 @@ report_left() {
         END { for (i = 1; i <= count; i++) print line[order[i]] }
     ' "$work/versions" "$work/only" "$work/plan" "$work/holds" "$work/phased" "$work/asking" "$work/exclude" "$work/possible" \
         "$work/upgradable" >"$work/left"
+    report_limit "$work/plan" "$work/before"
     notes_left <"$work/left"
     cut -f 1 "$work/left" | cat - "$work/names" >"$work/reported"
     while read -r name; do
@@ -78,9 +79,7 @@ report_restarts() {
     : >"$work/why"
     required=false
     [ -r "$root/proc/1/maps" ] && head -c 1 "$root/proc/1/maps" >/dev/null 2>&1 || required=null
-    stale_services >"$work/stale"
     sed -n 's/^\(init\|dbus\(-broker\)\{0,1\}\.service\)$/\1 uses files that were replaced/p' "$work/stale" >>"$work/why"
-    grep -v -x -e init "$work/stale" | notes service name
     if [ -e "$root/run/reboot-required" ]; then
         if in_container; then
             if [ -s "$root/run/reboot-required.pkgs" ]; then
@@ -107,9 +106,16 @@ report_restarts() {
     note reboot required: "$required" why: "$(texts <"$work/why")"
 }
 
+report_state() { # true if services may be restarted
+    report_services "$1"
+    [ -z "$not_back" ] || partly="${partly:+$partly; }$not_back"
+    report_restarts
+    report_inventory apt "$native"
+}
+
 # The end of a run in which apt-get did not fail: the last notes, the list, and the exit code.
 finish() { # file with the list
-    report_restarts
+    report_state true
     if [ -n "$quarantine" ]; then
         note ended how quarantined
         echo "$self: $quarantine" >&2

@@ -2,6 +2,10 @@
 # Find out which versions contain a security fix. The origin of the newest version does not tell: a version from
 # -updates or a point release also contains the fixes of the older ones.
 
+# The control plane knows further fixes from advisories, and names their packages in --fixes.
+# nanny-ops: fixes
+can_rate=true
+
 # Write $work/versions, a line for each version that is newer than the installed one: name, installed version, version,
 # security, and "pinned" for the newest one that only the administrator's preferences keep away. Suites that have a
 # lower priority as a whole, such as backports, offer no updates; the security suite of this release always does.
@@ -9,7 +13,7 @@ read_versions() {
     # shellcheck disable=SC2046 # names hold no blanks
     { policy && policy $(cut -f 1 "$work/before"); } >"$work/policy" 2>"$work/errors" ||
         partly="${partly:+$partly; }apt-cache cannot list versions, so security updates may be missed$(describe_cause "$work/errors")"
-    awk -v OFS='\t' -v classified="$has_security" -v codenames="$(release VERSION_CODENAME) $(release UBUNTU_CODENAME)" '
+    awk -v OFS='\t' -v classified="$has_security" -v advised="$fixes," -v codenames="$(release VERSION_CODENAME) $(release UBUNTU_CODENAME)" '
         function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
         function of_this_release(line,    i, codename, count) {
             count = split(codenames, codename, " ")
@@ -17,6 +21,7 @@ read_versions() {
             return !count
         }
         function close_package(    i, fixed, flag, kept) {
+            fixed = name; sub(/:.*/, "", fixed); fixed = index(advised, "," fixed ",")
             for (i = 1; i < chosen && !kept; i++) if (own_fix[i] || (weight[i] >= 500 && weight[i] >= weight[chosen])) kept = i
             for (i = installed - 1; i > 0; i--) {
                 fixed = fixed || fix[i]

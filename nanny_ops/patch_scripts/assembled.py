@@ -4,11 +4,13 @@ import re
 from pathlib import Path
 
 FOLDER = Path(__file__).parent
-#: Shared parts (for all scripts, all except apt, or those based on rpm) and parts of apt's; none is a script itself.
-SHARED = ("common.sh", "proxy.sh", "room.sh", "course.sh", "cause.sh", "rpm.sh")
+#: Parts that several scripts share, and parts of apt's; none is a script itself.
+SHARED = (
+    "common.sh", "proxy.sh", "room.sh", "services.sh", "inventory.sh", "versions.sh", "course.sh", "cause.sh", "rpm.sh",
+)  # fmt: skip
 PARTS = "apt_*.sh"
 #: The line that is replaced by a part; a script that runs from this folder reads the file instead.
-LINE = re.compile(rb'^\. "\$\{0%/\*\}/(common|proxy|room|course|cause|rpm|apt_[a-z]+)\.sh"\n', re.MULTILINE)
+LINE = re.compile(rb'^\. "\$\{0%/\*\}/([a-z_]+)\.sh"\n', re.MULTILINE)
 
 
 def assembled(script: str) -> bytes:

@@ -115,6 +115,7 @@ fail() { # exit code, message
         4) note ended how partial ;;
         5) note ended how blocked ;;
         6) note ended how quarantined ;;
+        8) note ended how untested ;;
     esac
     echo '[]'
     exit "$1"
@@ -134,13 +135,30 @@ names() { # option, value: one valid package name a line
 # The options. "exclude" and "only" hold one name per line; those of "exclude" may be patterns.
 dry_run=false exclude='' only='' only_given=false security_only=false
 dist_upgrade=false autoremove=false conffiles=keep lock_timeout=300 repair=false
+restart_services=false restart_except='' known_inventory=''
+# These need a script that sets "can_limit" or "can_rate"; their lists are separated by commas.
+limited=false versions='' untested='' if_gone=skip if_untested=skip fixes=''
+
+further_option() { # option, value; false if this script does not have it
+    case $1:${can_limit:-false}:${can_rate:-false} in
+        --inventory:*) known_inventory=${2:-none} ;;
+        --restart-except:*) restart_except="$restart_except $(printf '%s' "$2" | tr ',' ' ')" ;;
+        --versions:true:*) limited=true versions="$versions,$2" ;;
+        --untested:true:*) untested="$untested,$2" ;;
+        --if-gone:true:* | --if-untested:true:*)
+            case $2 in skip | halt | install) ;; *) fail 2 "$1 must be skip, halt or install." ;; esac
+            if [ "$1" = --if-gone ]; then if_gone=$2; else if_untested=$2; fi ;;
+        --fixes:*:true) fixes="$fixes,$2" ;;
+        *) return 1 ;;
+    esac
+}
 
 options() { # the script's own arguments
     use_proxy # before --verbose takes effect: a proxy's URL may contain a password
     while [ $# -gt 0 ]; do
         case $1 in
             --*=*) option=${1%%=*} value=${1#*=} ;;
-            --exclude | --only | --conffiles | --lock-timeout)
+            --exclude | --only | --conffiles | --lock-timeout | --restart-except | --versions | --untested | --if-gone | --if-untested | --fixes)
                 [ $# -gt 1 ] || fail 2 "$1 requires a value."
                 option=$1 value=$2 && shift ;;
             *) option=$1 value='' ;;
@@ -169,8 +187,9 @@ $found" ;;
                     --dist-upgrade) dist_upgrade=true ;;
                     --autoremove) autoremove=true ;;
                     --repair) repair=true ;;
+                    --restart-services) restart_services=true ;;
                     --verbose | -v) set -x ;;
-                    *) fail 2 "unknown option '$1'; the options are --dry-run, --exclude, --only, --security-only, --dist-upgrade, --autoremove, --conffiles, --lock-timeout, --repair and --verbose." ;;
+                    *) further_option "$option" "$value" || fail 2 "unknown option '$1'; the options are --dry-run, --exclude, --only, --security-only, --dist-upgrade, --autoremove, --conffiles, --lock-timeout, --repair, --restart-services, --restart-except and --verbose." ;;
                 esac ;;
         esac
         shift
@@ -254,20 +273,4 @@ new_microcode() { # format of stat for the time of installation, file
     if [ -e "$2" ] && [ -n "$booted" ] && [ "$(stat -c "$1" "$2")" -gt "$booted" ]; then
         basename "${2%.*} was installed after the last boot"
     fi
-}
-
-# Print the services that still run replaced files, by unit name or else process name.
-stale_services() {
-    own=$(readlink "$root/proc/self/ns/pid")
-    grep -l -E ' r-xp .* /(usr|bin|sbin|lib|lib64|opt)/.* \(deleted\)$' "$root"/proc/[0-9]*/maps 2>/dev/null |
-        while IFS= read -r maps; do
-            process=${maps%/maps}
-            # A host sees the processes of its containers too; their files are not its own.
-            [ "$(readlink "$process/ns/pid" 2>/dev/null)" = "$own" ] || continue
-            unit=$(sed -n 's/^0::\(.*\)/\1/p; s/^[0-9]*:name=systemd:\(.*\)/\1/p' "$process/cgroup" 2>/dev/null |
-                tr '/' '\n' | grep '\.service$' | tail -n 1)
-            [ "$process" != "$root/proc/1" ] || unit=init
-            [ -n "$unit" ] || unit=$(cat "$process/comm" 2>/dev/null)
-            [ -z "$unit" ] || echo "$unit"
-        done | sort -u
 }

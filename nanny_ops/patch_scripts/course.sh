@@ -3,7 +3,7 @@
 #
 # A script sets "manager", "program" (which must be installed), "family" (supported systems) and "lock_words" (an extended
 # regular expression for messages about a held lock) before, and "lock_files" after. It writes $work/plan and $work/left,
-# provides installed, perform and after, and ends with carry_out. perform lists packages without an upgrade in
+# provides installed, list_inventory, package_files, perform and after, and ends with carry_out. perform lists packages without an upgrade in
 # $work/unfetched: name, reason, and "failed" if the package was downloaded but could not be installed.
 
 SYSTEMD_PAGER='cat'
@@ -207,13 +207,11 @@ reboot_notes() {
             fi
         fi
     fi
-    stale_services >"$work/services"
-    if grep -q -x init "$work/services"; then
+    if grep -q -x init "$work/stale"; then
         echo 'process 1 uses files that were replaced' >>"$work/why"
         required=true
     fi
     note reboot required: "$required" why: "$(texts <"$work/why")"
-    grep -v -x init "$work/services" | notes service name
 }
 
 # New configuration files that were saved beside changed ones: found below /etc, elsewhere taken from the output.
@@ -277,8 +275,11 @@ carry_out() { # arguments for perform
     : >"$work/reasons"
     mv "$said" "$work/performed" 2>/dev/null
     mv "$said.errors" "$work/performed.errors" 2>/dev/null
+    if [ -z "$stopped" ] && { [ "$performed" -eq 0 ] || went_on; }; then report_services true; else report_services false; fi
+    [ -z "$not_back" ] || also "$not_back"
     after
     reboot_notes
+    report_inventory "$manager" "$(uname -m)"
     print_list "$work/done"
     [ ! -s "$work/scripts" ] || also "$(awk -F '\t' -v ORS='; ' '{ print "the " $2 " of " $1 " failed" ($3 == "" ? "" : " (" $3 ")") }' "$work/scripts" | sed 's/; $//')"
     for how in fetched installed; do

@@ -3,6 +3,8 @@
 #
 #   dnf.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
+#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
+#          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #
 # --dist-upgrade is dnf's distro-sync: every package gets the repositories' version, even if that needs removals or
 # downgrades. A dry run keeps its indexes, logs and history in a temporary directory. Exclusions are options of one
@@ -16,6 +18,9 @@ lock_words='another copy is running|waiting for process with pid|failed to obtai
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/services.sh"
+. "${0%/*}/inventory.sh"
+. "${0%/*}/versions.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/rpm.sh"
@@ -173,25 +178,37 @@ if [ "$conffiles" = hold-back ]; then
     fi
 fi
 
-choose "$work/all" >"$work/chosen"
 full=true
 if $only_given || $security_only; then full=false; fi
-set --
-if $full; then
-    cp "$work/all" "$work/plan"
-elif [ -s "$work/chosen" ]; then
+plan_chosen() { # writes the arguments for the upgrade to $work/named
+    : >"$work/named"
+    if $full; then
+        cp "$work/all" "$work/plan"
+        return
+    fi
     # Name the versions, so that exactly the listed packages are installed.
-    while IFS='	' read -r name version; do
+    choose "$work/all" | while IFS="$tab" read -r name version; do
         case $version in *:*) ;; *) version=0:$version ;; esac
         case $name in
-            *.i?86 | *."$native") set -- "$@" "${name%.*}-$version.${name##*.}" ;;
-            *) set -- "$@" "$name-$version" ;;
+            *.i?86 | *."$native") echo "${name%.*}-$version.${name##*.}" ;;
+            *) echo "$name-$version" ;;
         esac
-    done <"$work/chosen"
-    plan "$work/plan" upgrade "$@"
-else
+    done >"$work/named"
     : >"$work/plan"
-fi
+    # shellcheck disable=SC2046 # names hold no blanks
+    if [ -s "$work/named" ]; then plan "$work/plan" upgrade $(cat "$work/named"); fi
+}
+# Without one version dnf takes the next older one, which may be the tested one.
+replan() {
+    exclusions="$unlimited $(awk -F '\t' "$awk_bare"'{ sub(/^[0-9]+:/, "", $3)
+        print "--exclude=" bare($1) ($4 == "tested_gone" ? "-" $3 : "") }' "$work/withheld")"
+    plan "$work/all" $verb
+    plan_chosen
+}
+plan_chosen
+unlimited=$exclusions
+prepare_limit
+limit_plan "$work/plan" "$work/now"
 
 # What the administrator has locked.
 sed -n '/^[[:space:]]*#/d; s/^!//; /./p' "$root/etc/dnf/plugins/versionlock.list" 2>/dev/null |
@@ -207,6 +224,7 @@ if $autoremove; then
 fi
 
 leave
+report_limit "$work/plan" "$work/now"
 
 upgrade() {
     result=0
@@ -229,4 +247,5 @@ after() {
         tool_says=false
     fi
 }
-carry_out "$@"
+# shellcheck disable=SC2046 # names hold no blanks
+carry_out $(cat "$work/named")

@@ -3,6 +3,7 @@
 #
 #   pacman.sh [--dry-run] [--exclude=a,b] [--dist-upgrade] [--autoremove] [--conffiles=keep|hold-back]
 #             [--lock-timeout=SECONDS] [--repair] [--verbose]
+#             [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
 #
 # Arch supports only full system upgrades, so --only is refused: a new package may not even start with old libraries.
 # --exclude is accepted like pacman's --ignore, at the user's risk: packages that depend on the newer version of an
@@ -18,6 +19,8 @@ lock_words='unable to lock database'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/services.sh"
+. "${0%/*}/inventory.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 options "$@"
@@ -230,6 +233,17 @@ one_step() {
     result=$?
     cat "$said" >>"$work/all-said"
     cat "$said.errors" >>"$work/all-errors"
+}
+
+list_inventory() {
+    pacman --config "$settings" --dbpath "$work/db" --color never -Sl </dev/null >"$work/repository-of"
+    awk -v OFS='\t' 'FILENAME == ARGV[1] { if (!($2 in origin)) origin[$2] = $1; next }
+        function flush() { print field["%NAME%"], field["%VERSION%"], field["%ARCH%"], field["%BASE%"], "", "", origin[field["%NAME%"]]; split("", field) }
+        FNR == 1 { flush() } key != "" { field[key] = $0 } { key = /^%(NAME|VERSION|ARCH|BASE)%$/ ? $0 : "" }
+        END { flush() }' "$work/repository-of" "$database"/local/*/desc
+}
+package_files() {
+    pacman -Ql </dev/null | grep -F -f "$work/stems" | sed "s/ /$tab/"
 }
 
 after() {

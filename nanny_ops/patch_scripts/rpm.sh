@@ -27,6 +27,20 @@ installed() {
     by_name <"$work/rpm-list" | sort
 }
 
+# The origin is the vendor. An rpm from before modules has no such tag, and refuses a format with it.
+list_inventory() {
+    fields="${rpm_format%??}\\t%{SOURCERPM}\\t%{VENDOR}"
+    if rpm --querytags | grep -q -x MODULARITYLABEL; then fields="$fields\\t%{MODULARITYLABEL}"; fi
+    rpm -qa --qf "$fields\\n" | awk -F '\t' -v OFS='\t' '$1 != "gpg-pubkey" {
+        for (i = 3; i <= 6; i++) if ($i == "(none)") $i = ""
+        sub(/^0:/, "", $2); epoch = substr($2, 1, index($2, ":")); source = version = ""
+        if (sub(/\.(no)?src\.rpm$/, "", $4) && match($4, /-[^-]+-[^-]+$/)) { source = substr($4, 1, RSTART - 1); version = epoch substr($4, RSTART + 1) }
+        print $1, $2, $3, source, version, (split($6, label, ":") > 1 ? label[1] ":" label[2] : ""), $5 }'
+}
+package_files() {
+    rpm -qa --qf '[%{=NAME}\t%{FILENAMES}\n]' | grep -F -f "$work/stems"
+}
+
 # The older versions, in rpm's notation, of packages that are installed twice but allow only one version. They are left
 # by a transaction that was interrupted between installing the new version and erasing the old one.
 doubled() {
@@ -141,7 +155,7 @@ exclude_by_option() {
 # A distribution upgrade does nothing at all if an exclusion keeps another package from its new version. After such a
 # failure, list those packages in $work/more, so that they can stay as well; return whether there are new ones.
 stay_too() {
-    [ -s "$work/exclude" ] || [ -s "$work/modified" ] || return 1
+    [ -s "$work/exclude" ] || [ -s "$work/modified" ] || [ -s "$work/withheld" ] || return 1
     sed -n 's/ from @System */ /; s/.* \([^ ]*\)-[^ -]*-[^ -]* does not belong to a distupgrade repository.*/\1/p
         s/.* keep obsolete \([^ ]*\)-[^ -]*-[^ -]*$/\1/p' "$said" "$said.errors" | sed 's/-[0-9]*:.*//' | sort -u |
         matching "$work/along" not >"$work/more"

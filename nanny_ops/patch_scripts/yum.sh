@@ -3,6 +3,7 @@
 #
 #   yum.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
+#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
 #
 # --dist-upgrade is yum's distribution-synchronization: every package gets the repositories' version, even an older one.
 # A dry run keeps its indexes, logs and history in a temporary directory. Exclusions are options of one call; the
@@ -17,6 +18,8 @@ lock_words='another app is currently holding the yum lock|existing lock .*anothe
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/services.sh"
+. "${0%/*}/inventory.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/rpm.sh"

@@ -3,6 +3,7 @@
 #
 #   zypper.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #             [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
+#             [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
 #
 # --dist-upgrade is "zypper dup". Rolling distributions (Tumbleweed, Slowroll, MicroOS) support no other upgrade, so it
 # is always used there, and --only is refused: dup takes no names. Exclusions are locks in a temporary file, in addition
@@ -18,6 +19,8 @@ lock_words='system management is locked'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/services.sh"
+. "${0%/*}/inventory.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/rpm.sh"

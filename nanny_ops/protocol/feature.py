@@ -52,6 +52,13 @@ QUESTIONS = "questions"
 #: Has the command ``join``, which waits for the first checks of its targets.
 JOIN = "join"
 
+#: Asks the script for the installed packages, and tells it which of them have fixes.
+INVENTORY = "inventory"
+#: Lets the script restart services that use replaced files, and rolls back if one of them fails.
+RESTART_SERVICES = "restart-services"
+#: Tells the script which versions it may install.
+VERSIONS = "versions"
+
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
     SCRIPT_OPTIONS: "dist_upgrade, autoremove, conffiles, lock_timeout_seconds and repair",
@@ -68,6 +75,9 @@ FEATURES: dict[str, str] = {
     RESTART: "restarts of services",
     DRAIN: "node maintenance",
     GUARDED_DRAIN: "targets and downtime of HA guests, and stopped guests with onboot, in a node maintenance",
+    INVENTORY: "nothing; the installed packages are unknown without it",
+    RESTART_SERVICES: "restart_services, which other agents ignore",
+    VERSIONS: "tested versions and a minimum age in a rollout, which other agents ignore",
     QUESTIONS: "nothing; changes are reported sooner",
     JOIN: "nothing; the first checks for updates start at once",
 }
@@ -85,5 +95,8 @@ ANNOUNCED: tuple[str, ...] = (
     QEMU,
     GUARDED_DRAIN,
     QUESTIONS,
+    INVENTORY,
+    RESTART_SERVICES,
+    VERSIONS,
     JOIN,
 )

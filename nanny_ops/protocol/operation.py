@@ -81,6 +81,11 @@ class Outcome(StrEnum):
         "The required snapshot or backup could not be made; nothing changed.",
         "Fix what the reason names, or choose another `--protect`.",
     )
+    UNTESTED = (
+        "untested",
+        "The target needs a version that no canary got, and the rollout's rule is to halt; nothing changed.",
+        "Start a new rollout, whose canary gets today's versions, or choose another `--if-gone` or `--if-untested`.",
+    )
     HOOK_FAILED = (
         "hook_failed",
         "A hook failed; after a pre-hook nothing was patched.",

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.operation import Claim
-from nanny_ops.protocol.patch_order import Hold, PatchOptions, option_argv
+from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, option_argv
 from nanny_ops.protocol.patch_report import PatchReport
 
 Mode = Literal["dry-run", "apply"]
@@ -88,6 +88,11 @@ class PatchRecord(PatchOptions):
     dry_run_probes: bool = False
     #: The exceptions from which packages were added to ``exclude``.
     holds: list[Hold] = field(default_factory=list)
+    #: Asks for the installed packages: the digest of the list that the control plane has, or ``none``.
+    known_inventory: str = ""
+    #: Packages whose update is a security fix according to advisories.
+    fixes: list[str] = field(default_factory=list)
+    limit: VersionLimit | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -243,7 +248,14 @@ def script_argv(record: PatchRecord, extra: list[str]) -> list[str]:
         argv.append("--only=" + ",".join(record.only))
     if record.security_only:
         argv.append("--security-only")
-    return argv + option_argv(record) + extra
+    if record.restart_services:
+        argv.append("--restart-services")
+        argv += ["--restart-except=" + ",".join(record.restart_except)] if record.restart_except else []
+    if record.known_inventory:
+        argv.append(f"--inventory={record.known_inventory}")
+    if record.fixes:
+        argv.append("--fixes=" + ",".join(record.fixes))
+    return argv + option_argv(record) + (record.limit.argv() if record.limit else []) + extra
 
 
 Record = dict[str, Any]

@@ -16,6 +16,8 @@ Rollback = Literal["auto", "never"]
 Stage = Literal["pre", "post"]
 OnFailure = Literal["must-succeed", "ignore", "always"]
 HoldScope = Literal["fleet", "group", "host", "guest"]
+#: What happens to an update that no canary got: it is left, the target changes nothing and fails, or it is installed.
+UntestedRule = Literal["skip", "halt", "install"]
 Word = Annotated[str, MaxLen(255)]
 Argument = Annotated[str, MaxLen(4096)]
 Arguments = Annotated[list[Argument], MaxLen(64)]
@@ -59,6 +61,24 @@ class Hold:
 
 
 @dataclass(frozen=True, kw_only=True)
+class VersionLimit:
+    """The versions that a patch may install; an installed package that neither list has stays as it is."""
+
+    #: Entries ``name=version``.
+    versions: list[str] = field(default_factory=list)
+    #: Installed packages that no canary has; ``*`` stands for all that ``versions`` lacks.
+    untested: list[str] = field(default_factory=list)
+    #: For a listed version that is not offered any more, and for untested packages, including new ones.
+    if_gone: UntestedRule = "skip"
+    if_untested: UntestedRule = "skip"
+
+    def argv(self) -> list[str]:
+        """Return the options for a script."""
+        lists = [f"--versions={','.join(self.versions)}", f"--untested={','.join(self.untested)}"]
+        return [*lists, f"--if-gone={self.if_gone}", f"--if-untested={self.if_untested}"]
+
+
+@dataclass(frozen=True, kw_only=True)
 class PatchOptions:
     """Options of a patch order."""
 
@@ -82,6 +102,10 @@ class PatchOptions:
     bake_seconds: Annotated[int, Ge(0), Le(MAX_STEP)] = 0
     hooks: Annotated[list[Hook], MaxLen(MAX_HOOKS)] = field(default_factory=list)
     probes: Annotated[list[Probe], MaxLen(MAX_PROBES)] = field(default_factory=list)
+    #: Restart the services that still use replaced files, before post hooks and probes; except those that these names
+    #: or patterns match.
+    restart_services: bool = False
+    restart_except: Annotated[list[Word], MaxLen(100)] = field(default_factory=list)
 
 
 #: The names of all options, to copy them between records.

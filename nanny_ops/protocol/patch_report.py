@@ -6,6 +6,8 @@ from typing import Annotated, Any, Literal
 
 from annotated_types import Ge, Le, MaxLen
 
+from nanny_ops.protocol.installed import InstalledReport
+
 Word = Annotated[str, MaxLen(64)]
 Name = Annotated[str, MaxLen(255)]
 Path = Annotated[str, MaxLen(4096)]
@@ -27,12 +29,38 @@ class RemainingPackage:
     old_version: Name = ""
     version: Name = ""
     #: held, pinned, kept_back, phased, excluded, exception, conffile, not_selected, not_security, security_unknown,
-    #: not_fetched, failed or not_upgradable.
+    #: not_fetched, failed, not_upgradable, untested, tested_gone, newer_than_tested or too_new.
     why: Word = ""
     #: The reason of an exception, added by the control plane.
     reason: Sentence = ""
     #: Whether it is a security update; null if that is unknown.
     security: bool | None = None
+
+
+#: Why an order that restarts services has left one, in words.
+WHY_NOT_RESTARTED = {
+    "protected": "never restarted by an order",
+    "excepted": "excepted in the order",
+    "no_service": "not a service",
+    "failed": "did not start again",
+    "still_stale": "old processes outlived the restart",
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class StaleService:
+    """Processes that use replaced files: a service, a program, ``init``, or ``qemu:<vmid>`` for the process of a VM."""
+
+    name: Name
+    #: The packages of those files, as far as they are known.
+    packages: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    #: A key of :data:`WHY_NOT_RESTARTED`; empty if no restart was ordered, or if a dry run would restart it.
+    why: Word = ""
+
+    def describe(self) -> str:
+        """Return its name, with the reason why it was left."""
+        name = f"QEMU of VM {self.name[5:]}" if self.name.startswith("qemu:") else self.name
+        return f"{name} ({WHY_NOT_RESTARTED.get(self.why, self.why)})" if self.why else name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -134,6 +162,12 @@ class PatchReport:
     reboot_required: bool | None = None
     reboot_why: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     services: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    #: The same with details, and with ``init``; then the services that this job has restarted.
+    stale: Annotated[list[StaleService], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    restarted: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    #: Packages that it was to install in a version that no canary got.
+    untested: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    installed: InstalledReport | None = None
     kernel_running: Name = ""
     kernel_newest: Name = ""
     system: System | None = None
@@ -155,8 +189,14 @@ class PatchReport:
 
 
 #: Types of the entries in a report's lists, and of its other fields.
-LISTED = {"left": RemainingPackage, "steps": Step, "probes": ProbeResult, "hooks": HookResult}
-SINGLE = {"lock": LockHolder, "interrupted": Interrupted, "system": System, "protection": Protection}
+LISTED = {"left": RemainingPackage, "steps": Step, "probes": ProbeResult, "hooks": HookResult, "stale": StaleService}
+SINGLE = {
+    "lock": LockHolder,
+    "interrupted": Interrupted,
+    "system": System,
+    "protection": Protection,
+    "installed": InstalledReport,
+}
 
 
 def restored(values: Mapping[str, Any]) -> PatchReport:

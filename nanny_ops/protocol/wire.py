@@ -18,6 +18,7 @@ from nanny_ops.protocol.enrollment import (
     RegisterWithToken,
     TokenAnswer,
 )
+from nanny_ops.protocol.installed import InstalledSearch
 from nanny_ops.protocol.inventory import InventoryAnswer, InventoryReport
 from nanny_ops.protocol.investigation import (
     ChatCompletion,
@@ -188,6 +189,7 @@ ANSWERS = (
     ScriptDigest,
     PatchOperation,
     PatchBatch,
+    InstalledSearch,
     Rollout,
     RolloutPlan,
     RolloutTarget,

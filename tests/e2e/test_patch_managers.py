@@ -12,10 +12,11 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.lab.image import cache_dir
+from nanny_ops.protocol.installed import InstalledPackage
 from tests.e2e.foreign import MANAGERS, Foreign, Manager
 from tests.support.containers import need_real_containers
 from tests.support.machines.manager_image import manager_image
-from tests.support.machines.sample_packages import INSTALLED, SamplePackage
+from tests.support.machines.sample_packages import INSTALLED, OFFERED, SamplePackage
 from tests.support.machines.tree import tree_hash
 
 pytestmark = pytest.mark.lxc
@@ -61,6 +62,13 @@ error("it is not configured")
 SPEC
 rpmbuild -bb --define '_topdir /root/failing' /root/failing.spec >/dev/null 2>&1
 cp /root/failing/RPMS/noarch/*.rpm /srv/rpm/noarch; rm -r /srv/rpm/repodata; createrepo_c -q /srv/rpm"""
+#: A service of a system without systemd.
+INIT_SCRIPT = """#!/bin/sh
+[ "$1" = restart ] || { kill -0 "$(cat /run/nap.pid)"; exit; }
+kill "$(cat /run/nap.pid)"
+setsid nanny-web-nap 99 </dev/null >/dev/null 2>&1 &
+echo $! >/run/nap.pid
+"""
 SUPPORT = Path(__file__).parents[1] / "recorded/support.json"
 
 
@@ -386,3 +394,33 @@ def test_what_is_proved_stands_in_the_record(make: Make, manager: Manager) -> No
     version = make(manager).shell(manager.version).stdout.decode().strip()
     proof = {one["manager"]: one for one in json.loads(SUPPORT.read_text())}[manager.name]
     assert (proof["proof"], proof["version"], proof["on"]) == ("manager", version.partition(".")[0], ["Debian 13"])
+
+
+@EACH
+def test_the_installed_packages_are_listed_and_a_stale_service_is_restarted(make: Make, manager: Manager) -> None:
+    foreign = make(manager)
+    if manager.name != "pacman":
+        foreign.shell(
+            """mkdir -p /etc/init.d; printf %s "$2" >$1; chmod +x $1; $1 restart""",
+            "/etc/init.d/nanny-web-nap",
+            INIT_SCRIPT,
+        )
+    done = foreign.patch("--inventory=none", "--restart-services")
+    assert done.notes.installed is not None, done.stdout
+    found = [InstalledPackage.from_row(row) for row in done.notes.installed.rows]
+    assert {item.name: item.version for item in found} == foreign.versions()
+    assert all((item.source, item.source_version) == item[:2] and item.architecture for item in found), found
+    restarted = [] if manager.name == "pacman" else ["nanny-web-nap"]
+    assert (done.code, done.notes.restarted, done.notes.stale) == (0, restarted, []), done.stdout
+
+
+def test_dnf_installs_the_tested_version_beside_a_newer_one(make: Make) -> None:
+    foreign = make(next(manager for manager in MANAGERS if manager.name == "dnf"))
+    foreign.shell("setsid nanny-web-nap 99 </dev/null >/dev/null 2>&1 &")
+    newer = [SamplePackage(name, "3.0") for name in ("nanny-web", "nanny-stuck")]
+    foreign.offer(*OFFERED, *newer)
+    tested = "--versions=nanny-web=2.0-1,nanny-lib=2.0-1,nanny-new=1.0-1,nanny-stuck=2.0-1"
+    done = foreign.patch(tested, "--untested=nanny-tls", "--inventory=none")
+    assert (done.code, done.changes) == (0, {name: ALL[name] for name in ALL if name != "nanny-tls"}), done.stdout
+    assert done.left == {"nanny-web": "newer_than_tested", "nanny-stuck": "tested_gone", "nanny-tls": "untested"}
+    assert [(item.name, item.packages) for item in done.notes.stale] == [("nanny-web-nap", ["nanny-web"])]

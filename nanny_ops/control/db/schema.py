@@ -15,6 +15,7 @@ from nanny_ops.control.db.tables.account import identities
 from nanny_ops.control.db.tables.corpus import SEARCH_INDEX
 from nanny_ops.control.db.tables.llm_cache import llm_cache
 from nanny_ops.control.db.tables.notification import notification_targets
+from nanny_ops.control.db.tables.package import package_sets
 from nanny_ops.control.db.tables.patch import patch_batches
 from nanny_ops.control.db.tables.play_report import play_reports
 from nanny_ops.control.db.tables.proxmox import clusters
@@ -34,6 +35,7 @@ METADATA, *_ = (
     llm_cache,
     notification_targets,
     identities,
+    package_sets,
     patch_batches,
     play_reports,
     supply_options,

@@ -9,11 +9,15 @@ kind               further keys
 ``interrupted``    what: remains of an interrupted transaction; repaired: true or false
 ``not_refreshed``  repository whose index could not be fetched
 ``reboot``         required: true, false or null; why: list of texts
-``service``        name of a service that uses files that were replaced
+``service``        name of a service that uses files that were replaced; why it was left; packages of those files
+``restarted``      name of a service that was restarted
+``untested``       name of a package that is installed though no canary got its version
+``installed``      rows: some of the installed packages, see :mod:`nanny_ops.protocol.installed`
+``inventory``      digest, count, manager, architecture, kernel, kernel_build, in_container, processes_read
 ``kernel``         running, newest
 ``warning``        text of a problem that did not stop the run; it is added to the report's notes
 ``system``         id, version, name and, if os-release has it, support_end: the last day of support
-``ended``          how: partial, blocked, quarantined or disk_full; without it an exit code other than 0 is a failure
+``ended``          how: partial, blocked, quarantined, disk_full or untested; else any exit code but 0 is a failure
 =================  ===================================================================================================
 
 Unknown kinds and invalid lines are ignored, since the script may be newer than this agent or written by others.
@@ -24,6 +28,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from nanny_ops.protocol.installed import MAX_PACKAGES, MAX_ROW, InstalledReport
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.patch_report import (
     MAX_LEFT,
@@ -33,6 +38,7 @@ from nanny_ops.protocol.patch_report import (
     LockHolder,
     PatchReport,
     RemainingPackage,
+    StaleService,
     System,
 )
 
@@ -43,7 +49,7 @@ MAX_NOTE, MAX_NOTES = 16 * 1024, 20_000
 #: Maximum number of characters of a name or version, of a path or repository, and of a keyword.
 NAME, PATH, WORD = 255, 4096, 64
 
-Ended = Literal["", "partial", "blocked", "quarantined", "disk_full"]
+Ended = Literal["", "partial", "blocked", "quarantined", "disk_full", "untested"]
 Record = dict[str, Any]
 
 
@@ -59,6 +65,12 @@ class Notes:
     reboot_required: bool | None = None
     reboot_why: list[str] = field(default_factory=list)
     services: list[str] = field(default_factory=list)
+    stale: list[StaleService] = field(default_factory=list)
+    restarted: list[str] = field(default_factory=list)
+    untested: list[str] = field(default_factory=list)
+    installed: InstalledReport | None = None
+    #: Installed packages so far; the note ``inventory`` comes after them.
+    rows: list[str] = field(default_factory=list)
     kernel_running: str = ""
     kernel_newest: str = ""
     system: System | None = None
@@ -69,7 +81,7 @@ class Notes:
 
     def report(self) -> PatchReport:
         """Return a report with these notes; the caller adds steps, probes, protection and further notes."""
-        values = {name: value for name, value in vars(self).items() if name != "ended"}
+        values = {name: value for name, value in vars(self).items() if name not in ("ended", "rows")}
         return PatchReport(**values)
 
 
@@ -141,9 +153,40 @@ def _system(notes: Notes, record: Record) -> None:
     notes.system = System(**values, support_end=_text(record, "support_end", WORD))
 
 
+def _service(notes: Notes, record: Record) -> None:
+    name, why = _text(record, "name", NAME), _text(record, "why", WORD)
+    if not name or len(notes.stale) >= MAX_PATHS or any(service.name == name for service in notes.stale):
+        return
+    packages = [package[:NAME] for package in _text(record, "packages", PATH).split()][:MAX_PATHS]
+    notes.stale.append(StaleService(name=name, packages=packages, why=why))
+    if name != "init":  # only a reboot helps it, and the note ``reboot`` says so
+        notes.services.append(name)
+
+
+def _installed(notes: Notes, record: Record) -> None:
+    rows = record.get("rows")
+    if isinstance(rows, list):
+        notes.rows += [plain(row)[:MAX_ROW] for row in rows if isinstance(row, str)][: MAX_PACKAGES - len(notes.rows)]
+
+
+def _inventory(notes: Notes, record: Record) -> None:
+    count = record.get("count")
+    notes.installed = InstalledReport(
+        digest=_text(record, "digest", WORD),
+        count=count if type(count) is int and 0 <= count < 2**31 else 0,
+        manager=_text(record, "manager", WORD),
+        architecture=_text(record, "architecture", WORD),
+        kernel=_text(record, "kernel", NAME),
+        kernel_build=_text(record, "kernel_build", NAME),
+        in_container=record.get("in_container") is True,
+        processes_read=record.get("processes_read") is True,
+        rows=notes.rows,
+    )
+
+
 def _ended(notes: Notes, record: Record) -> None:
     how = record.get("how")
-    if how == "partial" or how == "blocked" or how == "quarantined" or how == "disk_full":
+    if how == "partial" or how == "blocked" or how == "quarantined" or how == "disk_full" or how == "untested":
         notes.ended = how
 
 
@@ -166,7 +209,11 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "interrupted": _interrupted,
     "not_refreshed": _appender("not_refreshed", "repository", PATH),
     "reboot": _reboot,
-    "service": _appender("services", "name", NAME),
+    "service": _service,
+    "restarted": _appender("restarted", "name", NAME),
+    "untested": _appender("untested", "name", NAME),
+    "installed": _installed,
+    "inventory": _inventory,
     "kernel": _kernel,
     "system": _system,
     "warning": _appender("notes", "text", PATH, MAX_STEPS),

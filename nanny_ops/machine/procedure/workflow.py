@@ -23,6 +23,8 @@ from nanny_ops.protocol.probe import STATELESS
 SCRIPT = "script"
 #: Outcomes of a script that changed packages, all or in part; post hooks and probes run after these.
 CHANGED = GOOD | {Outcome.PARTIAL}
+#: Outcomes of a script that has changed nothing, so that it needs neither probes nor its snapshot.
+UNCHANGED = (Outcome.NOTHING_TO_DO, Outcome.UNTESTED)
 #: Reason for a job whose supervisor was killed before the script.
 CUT_SHORT = "The job's supervisor was killed, for example by a restart of the machine; the script was not run."
 _RESULT_FIELDS = ("exit_code", "timed_out", "stopped", "stdout_truncated", "stderr_truncated", "seconds")
@@ -156,11 +158,13 @@ class Workflow:
         return replace(verdict, reason=self._reason(verdict, restored=restored))
 
     def _is_reachable(self, verdict: Verdict) -> bool:
-        return verdict.outcome not in (*UNREACHABLE, Outcome.CANCELLED, Outcome.NOTHING_TO_DO)
+        return verdict.outcome not in (*UNREACHABLE, Outcome.CANCELLED, *UNCHANGED)
 
     def _verify(self, verdict: Verdict) -> Verdict:
         """Run the post hooks, the bake time and the probes, and roll the target back if they fail."""
-        failure = self._earlier_failure() or self._post_hooks(verdict) or self._check_health()
+        failure = (
+            self._earlier_failure() or _failed_restart(verdict) or self._post_hooks(verdict) or self._check_health()
+        )
         if failure is None:
             return verdict
         if failure.outcome is Outcome.CANCELLED or not rollback.possible(self.context):
@@ -247,7 +251,7 @@ class Workflow:
     def _release(self, verdict: Verdict, *, started: bool) -> None:
         """Remove snapshots that are not needed any more; after a failure all are kept."""
         context = self.context
-        needless = not started or verdict.outcome is Outcome.NOTHING_TO_DO
+        needless = not started or verdict.outcome in UNCHANGED
         snapshot_name = context.journal.facts.get("snapshot")
         if (needless and snapshot_name) or (verdict.outcome in GOOD and context.plan.protect.endswith("snapshot")):
             context.attempt("release", lambda: protection.release(context, needless=needless))
@@ -282,6 +286,13 @@ class Workflow:
         if self.context.journal.facts.get("script_begun"):
             return reason
         return reason if "nothing was changed" in reason.lower() else f"{reason} The script was not started."
+
+
+def _failed_restart(verdict: Verdict) -> Verdict | None:
+    """Return the failure of services that ran before the script restarted them; it needs no probe."""
+    stale = note.read(verdict.done.stdout).stale if verdict.done else []
+    names = ", ".join(service.name for service in stale if service.why == "failed")
+    return Verdict(Outcome.UNHEALTHY, f"Not running after the restart: {names[:1000]}.") if names else None
 
 
 def _tail(path: Path) -> bytes:

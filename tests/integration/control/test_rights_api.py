@@ -148,7 +148,7 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
 
     queries: dict[str, Callable[[], Any]] = {
         "search": lambda: {"q": OURS},
-        "/packages?$": lambda: {"name": "openssl"},
+        "/packages?(/installed)?$": lambda: {"name": "openssl"},
         "/device$": lambda: {"user_code": code()},
         "/synthetic/preview": lambda: {"workload_type": "web"},
         "": dict,

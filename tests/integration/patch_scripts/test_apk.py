@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.machine.packages.note import read
 from tests.integration.patch_scripts.replay import System, compare, told
 
 PACKAGES = Path(__file__).parents[2] / "golden/packages"
@@ -149,3 +150,22 @@ def test_a_host_needs_a_reboot_for_microcode_that_came_after_its_boot(alpine):
     (alpine.root / "proc/stat").write_text("btime 1000\n")
     done = alpine.patch(["busybox", "ash"], "apk", "--dry-run")
     assert b'"required":true,"why":["intel-ucode was installed after the last boot"]' in done.stdout
+
+
+def test_the_installed_packages_are_listed_with_their_source_and_repository(alpine):
+    file = alpine.root / "lib/apk/db/installed"
+    file.write_text(file.read_text().replace("P:libssl3\n", "P:libssl3\no:openssl\n"))
+    rows = read(alpine.patch(["busybox", "ash"], "apk", "--dry-run", "--inventory=none").stdout).installed.rows
+    assert len(rows) == 7
+    assert {"curl 8.8.0-r0 x86_64 - - - Alpine", "libssl3 3.3.1-r0 - openssl - - Alpine"} < set(rows)
+    assert {"py3-pip 24.0-r2 - - - - Alpine edge", "nginx 1.26.1-r0 - - - - "} < set(rows)
+
+
+def test_a_package_stays_if_its_tested_version_has_gone(apk_3):
+    offered = {one["name"]: one["version"] for one in told(apk_3.patch(["dash"], "apk", "--dry-run"))["packages"]}
+    tested = ",".join(f"{name}={version}" for name, version in (offered | {"pkg9": "1.0.5-r0"}).items())
+    said = told(apk_3.patch(["busybox", "ash"], "apk", "--dry-run", f"--versions={tested}"))
+    assert (len(said["packages"]), [(one["name"], one["why"]) for one in said["notes"]]) == (
+        9,
+        [("pkg9", "tested_gone")],
+    )

@@ -4,12 +4,14 @@ from typing import Annotated, Any
 
 from fastapi import Query, Response
 
-from nanny_ops.control.http.page import Listed
+from nanny_ops.control.fleet import installed_search
+from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.protocol.fleet import PackageRow
+from nanny_ops.protocol.installed import InstalledSearch
 
 router = Router(prefix="/api/packages", tags=["packages"])
 Word = Annotated[str | None, Query(min_length=1, max_length=255)]
@@ -43,3 +45,22 @@ async def find_packages(
     )
     response.headers["X-Total-Count"] = str(found.total)
     return {"items": found.items, "total": found.total, "limit": limit, "offset": offset}
+
+
+@router.get("/installed", responses={422: {"description": "A parameter has an invalid value; details name it"}})
+async def find_installed_packages(
+    person: AsPerson,
+    control: Control,
+    paging: Paging,
+    name: Annotated[str, Query(min_length=1, max_length=255, examples=["openssl"])],
+    version: Annotated[str, Query(max_length=255, description="Only this version.")] = "",
+) -> InstalledSearch:
+    """Find where a package is installed, by its name, that of its source, or a pattern with ``*`` and ``?``.
+
+    ``unknown`` counts the hosts and guests whose packages no check has reported.
+    """
+    found = await control.database.read(
+        lambda tx: installed_search.find(tx, person, name, paging.limit, paging.offset, version)
+    )
+    paging.of(found.items, found.total)
+    return found

@@ -8,11 +8,12 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.fleet import installed_search, patch_status
 from nanny_ops.control.fleet.pages.guest import all_guests
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store import package_store
+from nanny_ops.errors import ValidationFailed
 
 router = make_router()
 Name = Annotated[str, Query(max_length=255)]
@@ -48,3 +49,19 @@ async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
         lambda tx: package.find(tx, visit.person, wanted, None, paging.limit, paging.offset, visit.now)
     )
     return visit.render("package.html", name=name, listed=paging.of(found.items, found.total))
+
+
+@router.get("/updates/installed")
+@directory.page("Installed packages", "patching#find-an-installed-package", also="find version inventory")
+async def find_installed(visit: AsVisit, paging: Paging, name: Name = "", version: Name = "") -> Response:
+    """Show where a package is installed, and in which versions."""
+    found, problem = None, ""
+    try:
+        if name.strip():
+            found = await visit.control.database.read(
+                lambda tx: installed_search.find(tx, visit.person, name, paging.limit, paging.offset, version)
+            )
+    except ValidationFailed as error:
+        problem = error.message.removeprefix("name: ")
+    listed = paging.of(found.items, found.total) if found else None
+    return visit.render("package_installed.html", name=name, found=found, listed=listed, problem=problem)

@@ -1,0 +1,112 @@
+"""What is installed on each target, and what of it does not run yet; it is kept with the target's patch status.
+
+A target without it is unknown: it was never checked, or by an older agent, or with a script that reports no packages.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import package_set_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.protocol.clock import parse_stamp, stamp
+from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.patch_report import PatchReport, System
+
+#: The key in the body of a patch status, and the digest with which an order asks for the whole list.
+KEY, NO_DIGEST = "installed", "none"
+#: The packages that are kept of each stale service.
+MAX_STALE_PACKAGES = 100
+
+
+@dataclass(frozen=True)
+class Installed:
+    """The packages of a target; ``scope`` and ``target`` as in ``Upkeep``."""
+
+    scope: str
+    target: str
+    team_id: str
+    set_id: str
+    #: When an order last reported the set; when one first did, and which.
+    seen_at: datetime
+    changed_at: datetime
+    order_id: str = ""
+    #: The script's name for the list.
+    digest: str = ""
+    #: The distribution with its version, and the machine's architecture.
+    system: str = ""
+    architecture: str = ""
+    #: ``uname -r`` and ``uname -v``, in a container those of its node; empty from a reboot until the next check.
+    kernel: str = ""
+    kernel_build: str = ""
+    in_container: bool = False
+    #: The processes that use replaced files, each with the packages of those files; None if that is unknown.
+    stale: Mapping[str, Sequence[str]] | None = None
+
+    @property
+    def not_running(self) -> frozenset[str]:
+        """Return the packages of which some process still runs an older version."""
+        return frozenset(name for names in (self.stale or {}).values() for name in names)
+
+
+def of(kept: Upkeep | None) -> Installed | None:
+    """Return what a patch status says is installed."""
+    return _read(kept.scope, kept.target, kept.team_id, kept.body[KEY]) if kept and kept.body.get(KEY) else None
+
+
+def of_teams(tx: Tx, teams: Collection[str] | None) -> dict[tuple[str, str], Installed]:
+    """Return what is installed in some teams or in all, by scope and target; guests that are gone may be among them."""
+    return {row[:2]: _read(*row) for row in package_set_store.references(tx, teams)}
+
+
+def body(set_id: str, now: datetime, **more: Any) -> dict[str, Any]:
+    """Return the part of a patch status for a set that a target has from now on; ``more`` are fields of the record."""
+    return {KEY: {"set_id": set_id, "seen_at": stamp(now), "changed_at": stamp(now), "stale": {}, **more}}
+
+
+def known_digest(kept: Upkeep | None) -> str:
+    """Return what an order tells its script, so that an unchanged list is not sent again."""
+    return str((kept and (kept.body.get(KEY) or {}).get("digest")) or NO_DIGEST)
+
+
+def after_order(tx: Tx, kept: Upkeep, report: PatchReport, order_id: str, now: datetime) -> dict[str, Any] | None:
+    """Store the set of a report, and return what the patch status keeps of it; None if the list is incomplete."""
+    found, system, before = report.installed, report.system or System(), kept.body.get(KEY) or {}
+    if found is None:
+        return None
+    if not found.rows:
+        set_id = before.get("set_id") if found.digest == before.get("digest") else None
+    elif packages := _packages(found):
+        set_id = package_set_store.put(tx, system.id, system.version, found.architecture, found.manager, packages, now)
+    else:
+        set_id = None
+    if set_id is None:
+        return None
+    since = before if set_id == before.get("set_id") else {"changed_at": stamp(now), "order_id": order_id}
+    stale = {service.name: service.packages[:MAX_STALE_PACKAGES] for service in report.stale}
+    return {
+        **since,
+        **{name: getattr(found, name) for name in ("digest", "architecture", "kernel", "kernel_build", "in_container")},
+        "set_id": set_id,
+        "seen_at": stamp(now),
+        "system": f"{system.id} {system.version}".strip(),
+        "stale": stale if found.processes_read else None,
+    }
+
+
+def _packages(found: InstalledReport) -> list[InstalledPackage]:
+    """Return the packages of a whole list, else none: a part would pass for a target without the others."""
+    if len(found.rows) != found.count:
+        return []
+    try:
+        return [InstalledPackage.from_row(plain(row)) for row in found.rows]
+    except ValueError:
+        return []
+
+
+def _read(scope: str, target: str, team_id: str, values: Mapping[str, Any]) -> Installed:
+    times = {name: parse_stamp(values[name]) for name in ("seen_at", "changed_at")}
+    return Installed(scope, target, team_id, **{**values, **times})

@@ -1,0 +1,53 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# The installed packages of dpkg, each with the origin of its version.
+
+# From the output of apt-cache policy: name, version, origin; the newest version of a package comes first. If several
+# repositories have a version, the distribution's counts.
+origins() {
+    awk -v OFS='\t' 'function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
+        function close_version() { if (version != "") print name, version, origin; version = origin = "" }
+        /^Package files:/ { close_version(); files = 1; next }
+        files && /^ *-?[0-9]+ / { file = source(); if (file !~ /^\//) of[file] = "unnamed repository"; next }
+        files && $1 == "release" && match($0, /[ ,]o=[^,]+/) { of[file] = substr($0, RSTART + 3, RLENGTH - 3); next }
+        /^[^ ]/ { close_version(); files = 0; name = $1; sub(/:$/, "", name); next }
+        files { next }
+        /^( \*\*\*|    ) [^ ]/ { close_version(); version = ($1 == "***" ? $2 : $1) ""; next }
+        /^ +-?[0-9]+ / && of[source()] != "" && origin !~ /^(Debian|Ubuntu)$/ { origin = of[source()] }
+        END { close_version() }'
+}
+
+# The output of read_versions is used again. Only new packages need another look, and all do if a repository did not
+# answer: the system's last indexes still know what came from it.
+# shellcheck disable=SC2031 # another_plan changes view_lost for itself only
+policies() {
+    cat "$work/policy"
+    if $view_lost; then
+        set -- -o="Dir::State::lists=$system_lists" -o=Dir::Cache::pkgcache= -o=Dir::Cache::srcpkgcache=
+        # shellcheck disable=SC2046 # names hold no blanks
+        policy "$@" && policy "$@" $(installed "$work/known" | cut -f 1)
+    elif [ -s "$work/changed" ] && added=$(awk -F '\t' '$2 == "" { print $1 }' "$work/changed") && [ -n "$added" ]; then
+        # shellcheck disable=SC2086
+        policy $added
+    fi
+}
+
+# A repository keeps only its newest version, so one that none offers any more has the origin of the next newer one.
+list_inventory() {
+    policies | origins >"$work/origins"
+    # shellcheck disable=SC2016 # these are dpkg's
+    dpkg-query -W -f='${Package}\t${Version}\t${Architecture}\t${source:Package}\t${source:Version}\t${Status}\n' |
+        awk -F '\t' -v OFS='\t' -v native="$native" 'FILENAME == ARGV[1] {
+                if ($1 != last) newer = ""
+                last = $1
+                if ($3 != "") exact[$1, $2] = newer = $3
+                else if (newer != "") near[$1, $2] = newer
+                next
+            }
+            $6 ~ /(not-installed|config-files)$/ { next }
+            { key = ($3 == native || $3 == "all" ? $1 : $1 ":" $3) SUBSEP $2
+              print $1, $2, $3, $4, $5, "", (key in exact ? exact[key] : near[key]) }' "$work/origins" -
+}
+
+package_files() {
+    grep -H -F -f "$work/stems" "$database"/info/*.list | sed "s|^[^:]*/\([^/:]*\)\(:[a-z0-9-]*\)\{0,1\}\.list:|\1$tab|"
+}

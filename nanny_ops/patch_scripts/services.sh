@@ -1,0 +1,170 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# Find the services that still run replaced files, and restart those that may be restarted.
+#
+# nanny-ops: restart-services
+#
+# A script provides package_files, which prints a package and one of its files on each line, separated by a tab; it may
+# leave out the files that contain no line of $work/stems.
+
+# Services whose restart would cut off a login, the network, a storage, a cluster, other workloads, or this very job.
+protected='dbus* systemd-logind elogind user@* getty* *-getty* emergency rescue rc-local cron-* apt-daily* unattended-upgrades
+    dnf-automatic* packagekit gdm* kdm nodm sddm wdm xdm lightdm slim lxdm greetd xrdp* mythtv-backend
+    network* NetworkManager* ModemManager wpa_supplicant* ifup* openvswitch* ovs* bluetooth* bird* quagga* frr* keepalived
+    openvpn* tinc* *swan* ipsec wg-quick* tailscaled zerotier*
+    docker* containerd podman* crio kubelet k3s* lxc* lxd* incus* libvirt* virt*d xendomains qemu-guest-agent qemu-ga
+    iscsid open-iscsi multipathd zfs-fuse glusterd drbd* ceph* corosync* pacemaker sbd watchdog*
+    pve-cluster pve-ha-* pve-guests pve-container* pve-lxc-syscalld qmeventd proxmox-backup* nanny-agent* nanny-ops*'
+# These start their new code on a reload, which keeps consoles and tasks; Proxmox's packages do the same.
+reloaded='pvedaemon pveproxy spiceproxy pvestatd pvescheduler pve-firewall'
+
+# Whether a service, with or without ".service", matches one of some patterns.
+service_among() { # name, patterns
+    printf '%s\n' "$2" | awk -v name="$1" "$awk_matches"'BEGIN { bare = name; sub(/\.service$/, "", bare) }
+        { for (i = 1; i <= NF; i++) if (matches(name, $i) || matches(bare, $i)) found = 1 } END { exit !found }'
+}
+
+read_process() { # pid; sets parent and session
+    { read -r stat <"$root/proc/$1/stat"; } 2>/dev/null || return 1
+    # shellcheck disable=SC2086 # the state and numbers
+    set -- ${stat##*) }
+    parent=$2 session=$4
+}
+
+# Print pid, name and kind (unit, init, vm or process) of each process on stdin, except those of this job.
+name_processes() {
+    own_space=$(readlink "$root/proc/self/ns/pid") own_session=0 above='' pid=$$
+    if read_process $$; then own_session=$session; fi
+    while [ "$pid" -gt 1 ] && read_process "$pid"; do above="$above $pid " pid=$parent; done
+    while read -r pid; do
+        # A host sees the processes of its containers too; their files are not its own.
+        [ "$(readlink "$root/proc/$pid/ns/pid" 2>/dev/null)" = "$own_space" ] || continue
+        if [ "$own_session" != 0 ] && read_process "$pid" && [ "$session" = "$own_session" ]; then continue; fi
+        group=$(sed -n 's/^0::\(..\)/\1/p; s/^[0-9]*:name=systemd://p' "$root/proc/$pid/cgroup" 2>/dev/null | tail -n 1)
+        case $pid:$group/ in
+            1:*) name=init kind=init ;;
+            */nanny-job*) continue ;;
+            */qemu.slice/*.scope/*) name=${group%%.scope*} name=qemu:${name##*/} kind=vm ;;
+            */user@*.service/*) name=${group%%.service*} name=${name##*/}.service kind=unit ;;
+            *.service/*) name=${group%.service*} name=${name##*/}.service kind=unit ;;
+            */openrc.*) name=${group#*/openrc.} kind=process ;;
+            *)
+                case $above in *" $pid "*) continue ;; esac
+                name=$(tr '\t' ' ' 2>/dev/null <"$root/proc/$pid/comm") kind=process ;;
+        esac
+        [ -z "$name" ] || printf '%s\t%s\t%s\n' "$pid" "$name" "$kind"
+    done
+}
+
+# Write $work/mapped (pid, replaced file), $work/processes (pid, name, kind), and the names to $work/stale.
+find_stale() {
+    grep -H -E ' r-xp .* /(usr|bin|sbin|lib|lib64|opt)/.* \(deleted\)$' "$root"/proc/[0-9]*/maps 2>/dev/null |
+        sed -n "s|^.*/proc/\([0-9]*\)/maps:[^/]*\(/.*\) (deleted)\$|\1$tab\2|p" | sort -u >"$work/mapped"
+    cut -f 1 "$work/mapped" | uniq | name_processes >"$work/processes"
+    cut -f 2 "$work/processes" | sort -u >"$work/stale"
+}
+
+unit_property() { # unit, property
+    systemctl show -p "$2" -- "$1" 2>/dev/null </dev/null | sed 's/^[^=]*=//'
+}
+
+# Print why a service is not restarted, or nothing.
+why_not_restarted() { # name, kind
+    if service_among "$1" "$restart_except"; then
+        echo excepted
+    elif [ "$2" = vm ] || [ "$2" = init ] || service_among "$1" "$protected"; then
+        echo protected
+    elif [ -d "$root/run/systemd/system" ]; then
+        if [ "$2" != unit ] || [ "$(unit_property "$1" Transient)" = yes ]; then
+            echo no_service
+        elif [ "$(unit_property "$1" Type)" = oneshot ] || [ "$(unit_property "$1" RefuseManualStop)" = yes ]; then
+            echo protected
+        fi
+    else
+        case $1 in
+            */*) echo no_service ;;
+            *) timeout 30 "$root/etc/init.d/$1" status >/dev/null 2>&1 </dev/null || echo no_service ;;
+        esac
+    fi
+}
+
+# The output goes to a file, since a daemon may keep a pipe open; its own session keeps it alive if this job is ended.
+restart_service() { # name
+    if [ ! -d "$root/run/systemd/system" ]; then
+        set -- setsid "$root/etc/init.d/$1" restart
+    elif service_among "$1" "$reloaded"; then
+        set -- systemctl try-reload-or-restart -- "$1"
+    else
+        set -- systemctl try-restart -- "$1"
+    fi
+    (cd / && timeout 300 "$@") >"$work/restart" 2>&1 </dev/null
+    restart_code=$?
+    cat "$work/restart"
+    return "$restart_code"
+}
+stays_up() { # name
+    if [ -d "$root/run/systemd/system" ]; then
+        case $(unit_property "$1" ActiveState) in active | reloading | inactive) ;; *) return 1 ;; esac # some end when idle
+    else
+        timeout 30 "$root/etc/init.d/$1" status >/dev/null 2>&1 </dev/null
+    fi
+}
+
+# Restart the stale services one after the other; a dry run only decides. $work/not-restarted gets name and reason.
+restart_stale() {
+    : >"$work/tried"
+    cut -f 2,3 "$work/processes" | sort -u >"$work/candidates"
+    while IFS="$tab" read -r name kind; do
+        why=$(why_not_restarted "$name" "$kind")
+        if [ -z "$why" ] && ! $dry_run; then
+            echo "Restarting $name, which uses files that were replaced."
+            if restart_service "$name"; then echo "$name" >>"$work/tried"; else why=failed; fi
+        fi
+        [ -z "$why" ] || printf '%s\t%s\n' "$name" "$why" >>"$work/not-restarted"
+    done <"$work/candidates"
+    [ -s "$work/tried" ] || return 0
+    sleep 2 # a service that cannot work with the new files mostly ends at once
+    find_stale
+    while read -r name; do
+        if ! stays_up "$name"; then
+            printf '%s\tfailed\n' "$name" >>"$work/not-restarted"
+            continue
+        fi
+        note restarted name "$name"
+        ! grep -q -x -F -e "$name" "$work/stale" || printf '%s\tstill_stale\n' "$name" >>"$work/not-restarted"
+    done <"$work/tried"
+}
+
+# awk: what is the same in the path of a file and of its successor, also where /lib is a link to /usr/lib.
+awk_stem='function stem(path) {
+    sub(/(\.dpkg-[a-z]+|;[0-9a-f]+)$/, "", path); sub(/^\/usr\//, "/", path)
+    if (match(path, /\.so\.[0-9]+\./)) path = substr(path, 1, RSTART + RLENGTH - 2)
+    return path
+}
+'
+# Print each stale service with the packages whose old files it uses, separated by blanks.
+stale_packages() {
+    awk -F '\t' -v OFS='\t' "$awk_stem"'FILENAME == ARGV[1] { name[$1] = $2; next } $1 in name { print name[$1], stem($2) }' \
+        "$work/processes" "$work/mapped" | sort -u >"$work/used"
+    cut -f 2 "$work/used" | sort -u >"$work/stems"
+    package_files 2>/dev/null | awk -F '\t' -v OFS='\t' "$awk_stem"'FILENAME == ARGV[1] { users[$2] = users[$2] "\t" $1; next }
+        (file = stem($2)) in users {
+            count = split(substr(users[file], 2), user, "\t")
+            for (i = 1; i <= count; i++) if (!seen[user[i], $1]++) owners[user[i]] = owners[user[i]] " " $1
+        }
+        END { for (name in owners) print name, substr(owners[name], 2) }' "$work/used" -
+}
+
+# Print the notes on services. Afterwards $work/stale has the names of those that still run replaced files, and
+# "not_back" a sentence on those that did not start again.
+report_services() { # true if the upgrade went well enough for restarts
+    : >"$work/not-restarted"
+    : >"$work/owners"
+    find_stale
+    if $restart_services && $1; then restart_stale; fi
+    if [ -n "$known_inventory" ] && [ -s "$work/stale" ]; then stale_packages >"$work/owners"; fi
+    awk -F '\t' '$2 == "failed" { print $1 }' "$work/not-restarted" >"$work/not-back"
+    sort -u "$work/stale" "$work/not-back" | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { why[$1] = $2; next }
+        FILENAME == ARGV[2] { owners[$1] = $2; next } { print $1, why[$1], owners[$1] }' "$work/not-restarted" "$work/owners" - |
+        notes service name why packages
+    not_back=$(tr '\n' ' ' <"$work/not-back" | sed 's/ $//; s/^./these services did not start again: &/')
+}

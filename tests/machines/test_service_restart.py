@@ -1,0 +1,65 @@
+"""Services that use a replaced library, with the real systemd and apt."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.lab.deb import Deb, build
+from nanny_ops.lab.demo_guest import prepared_image
+from nanny_ops.lab.image import cache_dir
+from nanny_ops.lab.machine_image import machine_image
+from nanny_ops.lab.systemd_machine import SystemdMachine
+from nanny_ops.machine.packages.note import read
+from nanny_ops.patch_scripts.assembled import assembled
+from tests.machines.conftest import need_machines
+
+pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+
+#: Each service sleeps with a copy of a library of the system loaded, which the package nanny-demo-shared owns.
+SET_UP = r"""set -e
+library=/usr/lib/libshared.so.1
+dpkg -i /root/shared.deb
+cd /etc/systemd/system
+cp -L /usr/lib/*/libz.so.1 $library
+for name in web picky mine corosync once; do
+    printf '[Service]\nEnvironment=LD_PRELOAD=%s\nExecStart=/bin/sleep 999\n' $library >$name.service
+done
+echo 'ExecStartPre=/usr/bin/test ! -e /run/replaced' >>picky.service
+echo 'Type=oneshot' >>once.service
+systemctl daemon-reload
+systemctl start web picky mine corosync
+systemctl start --no-block once
+systemd-run --unit=100 --scope --slice=qemu env LD_PRELOAD=$library sleep 999 >/dev/null 2>&1 &
+systemd-run --unit=login --scope env LD_PRELOAD=$library sleep 999 >/dev/null 2>&1 &
+until [ "$(grep -l libshared /proc/[0-9]*/maps 2>/dev/null | wc -l)" -ge 7 ]; do sleep 0.1; done
+cp $library $library.new; mv $library.new $library; touch /run/replaced
+"""
+
+
+def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) -> None:
+    need_machines()
+    cache = cache_dir(dict(os.environ))
+    (tmp_path / "apt.sh").write_bytes(assembled("apt.sh"))
+    deb = build(Deb("nanny-demo-shared", "1", {"usr/lib/libshared.so.1": ""}), tmp_path)
+    with SystemdMachine(prepared_image(cache, base=machine_image(cache, "bookworm")), tmp_path) as machine:
+        machine.put(tmp_path / "apt.sh", "/root/apt.sh")
+        machine.put(deb, "/root/shared.deb")
+        machine.must("sh", "-c", SET_UP)
+        started = "systemctl show -p InvocationID web corosync mine"
+        before = machine.must("sh", "-c", started).split()
+        options = ("--restart-services", "--restart-except=mi*", "--inventory=none", "--only=nanny-demo-tls")
+        foreseen = read(machine.run(["sh", "/root/apt.sh", "--dry-run", *options]).stdout)
+        assert machine.must("sh", "-c", started).split() == before
+        done = machine.run(["sh", "/root/apt.sh", *options])
+        after = machine.must("sh", "-c", started).split()
+
+    left = {"corosync.service": "protected", "once.service": "protected", "qemu:100": "protected"}
+    left |= {"mine.service": "excepted", "sleep": "no_service"}
+    assert {item.name: item.why for item in foreseen.stale} == left | {"web.service": "", "picky.service": ""}
+    assert {package for item in foreseen.stale for package in item.packages} == {"nanny-demo-shared"}
+    notes = read(done.stdout)
+    assert {item.name: item.why for item in notes.stale} == left | {"picky.service": "failed"}
+    assert (done.exit_code, notes.restarted) == (4, ["web.service"])
+    assert done.stderr.decode().endswith("these services did not start again: picky.service\n")
+    assert [old == new for old, new in zip(before, after, strict=True)] == [False, True, True]
