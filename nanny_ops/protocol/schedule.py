@@ -83,6 +83,8 @@ class Schedule(ScheduleRequest):
     #: The start rule and the length of a window that was added with the schedule; empty and 0 for any other.
     time: str = ""
     duration_seconds: int = 0
+    #: Whether its window is open and has no run yet, as in the check of a schedule that would begin at once.
+    starts_now: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

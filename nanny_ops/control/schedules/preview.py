@@ -7,7 +7,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules.store.schedule_store import Schedule
-from nanny_ops.control.windows import occurrence
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import plan_words
 from nanny_ops.protocol import schedule as wire
@@ -18,17 +17,14 @@ OPEN_NOW = "The window is open now, so the work begins at once."
 
 def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:
     """Return when it runs next and what it then does; that plans a rollout, so keep it out of the writer."""
-    lines = [*_when(tx, shown, now), *_work(tx, schedule, shown, now)]
+    lines = [*_when(shown), *_work(tx, schedule, shown, now)]
     if shown.approvers:
         lines.append(f"Nothing begins until {counted(shown.approvers, 'user has', 'users have')} approved the plan.")
     return lines
 
 
-def _when(tx: Tx, shown: wire.Schedule, now: datetime) -> list[str]:
-    occurrences = occurrence.load(tx, shown.window_id)
-    current, last = occurrences.current(now), shown.last_run
-    has_run = current and last and datetime.fromisoformat(last.end) > current.start
-    lines = [OPEN_NOW] if current and not has_run and shown.state == "active" else []
+def _when(shown: wire.Schedule) -> list[str]:
+    lines = [OPEN_NOW] if shown.starts_now else []
     if shown.next is None:
         return lines or ["No further run is planned."]
     start, end = (datetime.fromisoformat(at) for at in (shown.next.local_start, shown.next.local_end))

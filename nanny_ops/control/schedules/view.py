@@ -35,6 +35,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
     occurrences, last = occurrence.load(tx, schedule.window_id), schedule_run_store.last(tx, schedule.id)
     following = next(schedule_span.planned(schedule, occurrences, now), None)
     paused, is_own = schedule_span.is_paused(schedule, now), own_window.is_own(occurrences.window)
+    current = occurrences.current(now)
     active = following or (last and last.is_open) or next(occurrences.upcoming(now), None)
     return Schedule(
         **vars(replace(schedule_terms.restore(schedule), window=occurrences.window.name)),
@@ -50,6 +51,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
         created_by=schedule.created_by,
         created_at=stamp(schedule.created_at),
         updated_at=stamp(schedule.updated_at),
+        starts_now=bool(current and not paused and not (last and last.end_at > current.start)),
         time=occurrences.window.cron if is_own else "",
         duration_seconds=occurrences.window.duration_seconds if is_own else 0,
     )

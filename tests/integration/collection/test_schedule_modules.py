@@ -67,6 +67,30 @@ def test_a_window_and_its_schedule(ansible: Ansible, host: dict[str, Any]) -> No
     assert (stored["state"], stored["policy"]["exclude"], stored["runs"]) == ("active", [], [])
 
 
+def test_one_task_gives_a_careful_night(ansible: Ansible, host: dict[str, Any]) -> None:
+    night = {"name": "weekly", "time": "*-01-01 02:00", **host}
+    run = ansible.play(
+        [
+            task("checked", "schedule", check=True, **night),
+            task("open", "schedule", **night | {"time": "*:00", "paused": True}) | FAILS,
+            task("made", "schedule", **night),
+            task("kept", "schedule", **night),
+            task("longer", "schedule", check=False, **night, duration_seconds=18_000),
+            task("removed", "schedule", name="weekly", state="absent"),
+            task("windows", "window_info", name="weekly"),
+        ],
+        ANSIBLE_PIPELINING="true",
+    )
+    assert run.code == 0, run.said
+    assert run.changes() == ["checked", "made", "longer", "removed"]
+    assert "A reboot follows where the updates require it." in run["checked"].result["preview"]
+    assert "Its window is open" in run["open"].result["msg"]
+    made = run["made"].result["schedule"]
+    assert (made["policy"]["probes"][0]["kind"], made["rings"][0]["canary"]) == ("services", True)
+    assert run["longer"].result["schedule"]["duration_seconds"] == 18_000
+    assert run["windows"].result["windows"] == []
+
+
 def test_a_rollout_is_started_once_and_controlled_by_its_name(ansible: Ansible, host: dict[str, Any]) -> None:
     rollout = {"name": "january", "approvers": 1, "rings": [{"percent": 50}], **host}
     run = ansible.play(

@@ -17,6 +17,8 @@ PLUGINS = ROOT / "ansible" / "collections" / "ansible_collections" / "nanny" / "
 NOT_OFFERED = {
     "place patch": {"lxc_id"},  # the guide's name for what vmid says of both kinds
     "place reboot": {"lxc_id"},
+    "add schedule": {"blackouts"},  # a task with blackouts names a window, whose module compares calendars
+    "change schedule": {"blackouts"},
     "sign script": {"algorithm"},  # there is one
     "set password": {"current"},  # of one's own account alone, which no program changes
 }

@@ -57,9 +57,10 @@ class Terms(patch_run.RawOptions):
 
 
 def with_terms(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options to a command, which gets them as ``**given``."""
-    hints = {name: hint for name, hint in get_type_hints(Terms, include_extras=True).items() if name not in LEFT_OUT}
+    """Add the options to a command, which gets them as ``**given``, except those that it declares itself."""
     own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
+    left_out = LEFT_OUT.union(item.name for item in own)
+    hints = {name: hint for name, hint in get_type_hints(Terms, include_extras=True).items() if name not in left_out}
     added = [
         inspect.Parameter(
             field.name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=hints[field.name]

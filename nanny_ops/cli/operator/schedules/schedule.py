@@ -44,7 +44,20 @@ Zone = Annotated[
     str | None,
     typer.Option("--time-zone", help="Zone of its time; by default that of the nodes.", rich_help_panel=PANEL),
 ]
-DryRun = Annotated[bool, typer.Option("--preview", help="Only say what would happen; store nothing.")]
+DryRun = Annotated[
+    bool, typer.Option("--preview", help="Only say what would happen; store nothing.", rich_help_panel=PANEL)
+]
+Apply = Annotated[
+    bool,
+    typer.Option(
+        "--apply/--dry-run",
+        help="Install updates, as a careful schedule does, or only list them, as others do by default.",
+        show_default=False,
+        rich_help_panel=PANEL,
+    ),
+]
+#: The help of commands with the options of a rollout has no room for a line of its own.
+Json = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=PANEL)]
 NOT_STORED = "Nothing was stored. The schedule {} would do this:"
 
 
@@ -58,7 +71,10 @@ def add(
     ] = None,
     window: Annotated[str, typer.Option(help="The name of its window.", rich_help_panel=PANEL)] = "",
     careful: Annotated[
-        bool | None, typer.Option(help="Take the careful defaults; a TIME implies it.", rich_help_panel=PANEL)
+        bool | None,
+        typer.Option(
+            help="Canary, snapshot or backup, rollback, reboot if required; a TIME implies it.", rich_help_panel=PANEL
+        ),
     ] = None,
     length: Length = None,
     time_zone: Zone = None,
@@ -73,18 +89,16 @@ def add(
     allow_quorum_loss: maintenance_option.AllowQuorumLoss = False,
     ignore_services: maintenance_option.IgnoreServices = False,
     migration_timeout: maintenance_option.MigrationTimeout = "2h",
-    as_json: AsJson = False,
+    apply: Apply = False,
+    as_json: Json = False,
     **given: Any,
 ) -> None:
-    """Create a schedule, as in 'add weekly sat 02:00'; it runs at once if its window is open.
-
-    A TIME implies the careful defaults: all guests, a canary first, a snapshot or else a backup, a rollback if a
-    service stops, and a reboot if required.
-    """
+    """Create a schedule; 'add weekly sat 02:00' patches all guests carefully."""
     name, start = (schedule, " ".join(time or ())) if window else schedule_option.name_and_time(schedule, time or ())
     if bool(window) == bool(start):
         raise SettingsError("Give either a time, as in 'nanny-ops schedule add weekly sat 02:00', or --window.")
     typed, is_careful = _typed(context), bool(start) if careful is None else careful
+    given["apply"] = apply
     terms = careful_defaults.terms if is_careful else dict
     request = terms(
         (schedule_option.given_terms(typed) if is_careful else to_terms(given))
@@ -134,7 +148,7 @@ def change(
     schedule: Name,
     rename: Annotated[str | None, typer.Option(help="A new name.", rich_help_panel=PANEL)] = None,
     window: Annotated[str | None, typer.Option(help="Another window.", rich_help_panel=PANEL)] = None,
-    time: Annotated[str | None, typer.Option(help="Another time, such as 'sun 03:00'.")] = None,
+    time: Annotated[str | None, typer.Option(help="Another time, such as 'sun 03:00'.", rich_help_panel=PANEL)] = None,
     length: Length = None,
     time_zone: Zone = None,
     only_preview: DryRun = False,
@@ -151,7 +165,8 @@ def change(
     allow_quorum_loss: maintenance_option.AllowQuorumLoss = False,
     ignore_services: maintenance_option.IgnoreServices = False,
     migration_timeout: maintenance_option.MigrationTimeout = "2h",
-    as_json: AsJson = False,
+    apply: Apply = False,
+    as_json: Json = False,
     **given: Any,
 ) -> None:
     """Change the given options; work that has started is not affected."""

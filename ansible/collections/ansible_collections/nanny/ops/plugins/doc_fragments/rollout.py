@@ -92,6 +92,12 @@ options:
       name:
         description: A label.
         type: str
+      canary:
+        description:
+          - For the first ring. Take the targets that have updates and the tag C(canary).
+          - If there are none, take one that has updates, if possible without the tag C(prod) and without HA.
+        type: bool
+        version_added: 0.3.0
       names:
         description: Take targets with these names or shell patterns.
         type: list

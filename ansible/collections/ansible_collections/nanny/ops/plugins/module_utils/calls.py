@@ -67,6 +67,9 @@ ROLLOUT_TERMS = (
     "reboot_timeout_seconds",
 )
 SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_TERMS)
+#: The own window of a schedule, and all that is sent for a schedule.
+SCHEDULE_TIME = ("time", "time_zone", "duration_seconds")
+NEW_SCHEDULE = (*SCHEDULE, *SCHEDULE_TIME, "careful", "team_id")
 ROLLOUT = ("name", "window", "until", "plan_hash", "team_id", *ROLLOUT_TERMS)
 #: Fields of a reboot, besides the agent and the guest.
 REBOOT = ("reason", "timeout_seconds", "expires_at", "force")
@@ -193,8 +196,10 @@ CALLS = {
     "remove window": Call("DELETE", "/api/windows/{window_id}", (), (), ()),
     "schedules": _list("/api/schedules", "name", reads=("id", "team_id", "state", "paused_until", *SCHEDULE)),
     "schedule runs": _list("/api/schedules/{schedule_id}/runs"),
-    "add schedule": Call("POST", "/api/schedules", ("dry",), (*SCHEDULE, "team_id"), ("id", "window_id")),
-    "change schedule": Call("PUT", "/api/schedules/{schedule_id}", ("dry",), (*SCHEDULE, "team_id"), SCHEDULE),
+    "add schedule": Call(
+        "POST", "/api/schedules", ("dry",), NEW_SCHEDULE, ("id", "window_id", "preview", "starts_now")
+    ),
+    "change schedule": Call("PUT", "/api/schedules/{schedule_id}", ("dry",), NEW_SCHEDULE, (*SCHEDULE, *SCHEDULE_TIME)),
     "pause schedule": _post("/api/schedules/{schedule_id}/pause", "until"),
     "resume schedule": _post("/api/schedules/{schedule_id}/resume"),
     "remove schedule": Call("DELETE", "/api/schedules/{schedule_id}", (), (), ()),

@@ -18,6 +18,7 @@ SELECTION = {
 }
 RING = {
     "name": {"type": "str"},
+    "canary": {"type": "bool"},
     **dict.fromkeys(("names", "tags", "accept"), WORDS),
     **dict.fromkeys(("percent", "concurrency", "bake_seconds", "max_failures", "max_failure_percent"), NUMBER),
 }

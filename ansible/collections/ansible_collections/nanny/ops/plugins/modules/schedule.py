@@ -34,8 +34,28 @@ options:
     description: A free-form description.
     type: str
   window:
-    description: The name or ID of its window; needed for O(state=present).
+    description: The name or ID of its window. O(state=present) needs this or O(time).
     type: str
+  time:
+    description:
+      - When it starts, as in Proxmox VE or cron, such as V(sat 02:00). The schedule then has a window of its own.
+      - Blackouts that were added to that window stay.
+    type: str
+    version_added: 0.3.0
+  time_zone:
+    description: The IANA zone of O(time); by default that of the nodes.
+    type: str
+    version_added: 0.3.0
+  duration_seconds:
+    description: The length of the window that O(time) opens; by default four hours.
+    type: int
+    version_added: 0.3.0
+  careful:
+    description:
+      - Give the options that are left out the careful defaults. With O(time) it is true unless given.
+      - These are all guests, a canary, a snapshot or else a backup, the probe C(services), and a reboot if required.
+    type: bool
+    version_added: 0.3.0
   paused:
     description: Pause or resume it; unchanged if omitted.
     type: bool
@@ -78,6 +98,11 @@ options:
 
 EXAMPLES = r"""
 ---
+- name: Patch all guests on Saturday night, with the careful defaults
+  nanny.ops.schedule:
+    name: weekly
+    time: sat 02:00
+
 - name: Install security updates on web servers, canaries first
   nanny.ops.schedule:
     name: web
@@ -109,10 +134,17 @@ schedule:
   type: dict
   returned: success
   sample: {"name": "web", "window": "saturday", "state": "active"}
+preview:
+  description: What its next run will do to which guests, in plain words; also in check mode.
+  type: list
+  elements: str
+  returned: if O(state=present)
+  version_added: 0.3.0
+  sample: ["Protected by a snapshot: web1 and db1."]
 """
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
-from ansible_collections.nanny.ops.plugins.module_utils.calls import SCHEDULE
+from ansible_collections.nanny.ops.plugins.module_utils.calls import SCHEDULE, SCHEDULE_TIME
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
 from ansible_collections.nanny.ops.plugins.module_utils.definition import find, outcome
 from ansible_collections.nanny.ops.plugins.module_utils.instant import upcoming
@@ -134,6 +166,10 @@ SPEC = {
     "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
     "description": {"type": "str"},
     "window": {"type": "str"},
+    "time": {"type": "str"},
+    "time_zone": {"type": "str"},
+    "duration_seconds": {"type": "int"},
+    "careful": {"type": "bool"},
     "paused": {"type": "bool"},
     "paused_until": {"type": "str"},
     "offline": {"type": "bool"},
@@ -152,9 +188,9 @@ def work(module, plane):
         if schedule and not module.check_mode:
             plane.ask("remove schedule", schedule_id=schedule["id"])
         return outcome(before, {}, schedule=None)
-    body = request_of(options, "name", "description", "window", "maintenance", "offline")
+    body = request_of(options, "name", "description", "window", "maintenance", "offline", "careful", *SCHEDULE_TIME)
     pause = upcoming(options["paused_until"] or "") or (paused if options["paused"] is None else options["paused"])
-    wanted = _checked(module, plane, schedule, body, pause)
+    wanted, preview = _checked(module, plane, schedule, body, pause)
     if not module.check_mode:
         # Paused before a change and resumed after it, so that nothing starts in between.
         if schedule and pause:
@@ -162,27 +198,36 @@ def work(module, plane):
         if not schedule or _definition(schedule) != wanted:
             schedule = _store(plane, schedule, body)
         schedule = _set_pause(plane, schedule, pause)
-    return outcome(before, dict(wanted, paused=pause), schedule=schedule)
+    return outcome(before, dict(wanted, paused=pause), schedule=schedule, preview=preview)
 
 
 def _definition(schedule):
-    return {name: schedule[name] for name in SCHEDULE}
+    definition = {name: schedule[name] for name in SCHEDULE}
+    if schedule.get("time"):
+        definition.update((name, schedule[name]) for name in SCHEDULE_TIME)
+    return definition
 
 
 def _checked(module, plane, schedule, body, pause):
-    """Return the definition as the control plane would store it."""
+    """Return the definition as the control plane would store it, and its preview."""
     try:
         checked = _store(plane, schedule, body, dry=True)
     except ControlPlaneError as error:
         if not module.check_mode or error.status != NOT_FOUND:
             raise
         module.warn("%s Assuming that an earlier task creates it." % error)
-        return body
-    if pause and not schedule and plane.ask("window", window_id=checked["window_id"])["current"]:
+        return body, []
+    if pause and not schedule and _is_open(plane, checked):
         raise ControlPlaneError("Its window is open, so a new schedule would run before it is paused; create it later.")
     for warning in checked.get("warnings") or ():
         module.warn(warning)
-    return _definition(checked)
+    return _definition(checked), checked.get("preview") or []
+
+
+def _is_open(plane, checked):
+    if checked.get("time"):  # its window does not exist yet
+        return checked["starts_now"]
+    return plane.ask("window", window_id=checked["window_id"])["current"]
 
 
 def _store(plane, schedule, body, dry=False):
@@ -207,7 +252,12 @@ def _set_pause(plane, schedule, pause):
 
 def main():
     """Run as a module."""
-    run(work, SPEC, required_if=[("state", "present", ("window",))], mutually_exclusive=[("paused", "paused_until")])
+    run(
+        work,
+        SPEC,
+        required_if=[("state", "present", ("window", "time"), True)],
+        mutually_exclusive=[("paused", "paused_until"), ("window", "time")],
+    )
 
 
 if __name__ == "__main__":
