@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import httpx
 
 from nanny_ops.client.api_error import refusal
 from nanny_ops.client.call import PAGE, Calls, segment
+from nanny_ops.client.lazy_module import LazyModule
+
+if TYPE_CHECKING:
+    from nanny_ops.protocol import overview as wire
+else:
+    wire = LazyModule("nanny_ops.protocol.overview")
 
 InventoryNoun = Literal["clusters", "nodes", "guests", "storages", "tasks"]
 
@@ -17,6 +23,10 @@ class FleetCalls(Calls):
     """Methods of :class:`nanny_ops.client.Client` for the fleet."""
 
     _http: httpx.Client
+
+    def overview(self) -> wire.FleetOverview:
+        """Show what needs attention, the fleet in numbers, and the next runs of schedules."""
+        return self._record(wire.FleetOverview, self._json(self._send("GET", "/api/overview", repeatable=True)))
 
     def upkeep(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
         """List the patch status of hosts and guests; filters are state, support, security and restart."""

@@ -20,6 +20,10 @@ from nanny_ops.errors import LoginFailed, NannyError, SettingsError, Unauthorize
 #: all of them costs over a second, and the control plane is not installed on clients.
 GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Fleet": {
+        "status": (
+            "nanny_ops.cli.operator.fleet.status",
+            "Show what needs attention, and when the next patch night is.",
+        ),
         "guest": ("nanny_ops.cli.operator.fleet.proxmox:guest", "Containers and virtual machines."),
         "node": ("nanny_ops.cli.operator.fleet.proxmox:node", "Proxmox VE nodes."),
         "cluster": ("nanny_ops.cli.operator.fleet.proxmox:cluster", "Proxmox VE clusters."),
@@ -88,16 +92,19 @@ NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for
 #: What ``--help`` shows, as it is typed: about twelve everyday commands. All others are in ``--help-all``.
 EVERYDAY: dict[str, dict[str, str]] = {
     "Look": {
+        "status": "What needs attention, and the next night.",
         "updates": "Pending updates of hosts and guests.",
         "guest list": "Containers and virtual machines.",
         "order list": "What was done, and how it ended.",
     },
     "Patch": {
+        "patch GUEST": "Patch one guest now, with a rollback.",
+        "reboot GUEST": "Reboot a guest or host.",
         "schedule add": "Patch every week, at night.",
         "hold add PACKAGE": "Keep a package at its version.",
     },
     "Diagnose": {
-        "investigate GUEST TEXT": "Find the cause of a problem.",
+        "investigate GUEST": "Find the cause of a problem.",
         "ask TEXT": "Ask a question about the fleet.",
     },
     "Set up": {

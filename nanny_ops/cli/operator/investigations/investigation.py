@@ -14,8 +14,9 @@ from nanny_ops.cli.operator.support.choice import OrderOutcome, choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, Places, pick
+from nanny_ops.cli.operator.support.name_lookup import Places
 from nanny_ops.cli.operator.support.short_id import id_argument
+from nanny_ops.cli.operator.support.target import AsHost, TargetName, Yes, find_target
 from nanny_ops.cli.terminal.prompt import confirm
 from nanny_ops.cli.terminal.table import AsJson, Limit, printable, show_one
 from nanny_ops.client import Client
@@ -36,13 +37,16 @@ start = Noun()
 app = Noun("Read investigations, and approve their actions.")
 InvestigationId = Annotated[str, id_argument("INVESTIGATION", "investigations")]
 STATUSES = [IN_PROGRESS if status is Status.RUNNING else status for status in Status]
+ANYTHING = "Is anything wrong?"
 
 
 @start.command()
 def investigate(
-    target: Annotated[str, typer.Argument(metavar="TARGET", help="A guest's name or number, or a host.")],
-    question: Annotated[str, typer.Argument(metavar="QUESTION", help="The problem, such as 'PostgreSQL is slow'.")],
-    host: Annotated[bool, typer.Option("--host", help="TARGET is a host, even if a guest has that name.")] = False,
+    target: TargetName,
+    question: Annotated[
+        str, typer.Argument(metavar="QUESTION", help="The problem, such as 'PostgreSQL is slow'.")
+    ] = ANYTHING,
+    host: AsHost = False,
     priority: Annotated[
         str, choice(get_args(Priority), "Priority, shown with the investigation", "--priority")
     ] = "medium",
@@ -56,7 +60,7 @@ def investigate(
         raise SettingsError(f"Describe the problem in 1 to {MAX_ISSUE} characters, such as 'PostgreSQL is slow'.")
     issue = question if len(question) >= MIN_ISSUE else f"Problem: {question}"
     with connect() as client:
-        address = _find_target(client, target, host=host)
+        address = find_target(client, target, host=host).address
         request = {**address, "issue": issue, "priority": priority, "timeout_seconds": timeout}
         started = client.investigate(request, key=str(uuid.uuid4()))
         if watch:
@@ -119,7 +123,7 @@ def cancel(investigation: InvestigationId, as_json: AsJson = False) -> None:
 def approve(
     investigation: InvestigationId,
     number: Annotated[int, typer.Argument(metavar="ACTION", min=1, help="The number of a proposed action.")],
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+    yes: Yes = False,
     watch: Annotated[
         bool, typer.Option("--watch", help="Follow the check and the order; exit code 1 if one fails.")
     ] = False,
@@ -143,18 +147,6 @@ def approve(
             show_one(asdict(action), as_json=True)
         else:
             typer.echo(investigation_view.action_line(action))
-
-
-def _find_target(client: Client, name: str, *, host: bool) -> dict[str, str]:
-    """Return the fields of a request for the guest with this name or number, or else for the host."""
-    guests = [] if host else client.inventory("guests", ALL)
-    if any(str(guest.get(key)) == name for guest in guests for key in GUEST_NAMES):
-        guest = pick(guests, name, GUEST_NAMES, "guest")
-        return {"agent_id": guest["agent_id"], "vmid": f"{guest['kind']}-{guest['vmid']}"}
-    # Exact names only: the number of a guest that is gone may be the start of an agent's id.
-    if not any(name in {agent["agent_id"], agent["hostname"]} for agent in client.agents(ALL)):
-        raise NotFound(f"There is no guest or host '{name}'; see 'nanny-ops guest list' and 'nanny-ops agent list'.")
-    return {"agent_id": name_lookup.find_agent(client, name)["agent_id"]}
 
 
 def _watch(client: Client, started: Investigation, *, as_json: bool) -> None:

@@ -7,10 +7,10 @@ from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_batch, patch_run
+from nanny_ops.cli.operator.patching import patch_batch, patch_now, patch_run
 from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import Places, find_agent, to_vmid
 from nanny_ops.cli.operator.support.short_id import id_argument
@@ -20,7 +20,8 @@ from nanny_ops.errors import NotFound
 from nanny_ops.protocol.patch import Mode
 from nanny_ops.protocol.watch import END
 
-app = Noun("Patch hosts and guests.")
+app = Noun("Patch hosts and guests.", cls=with_default("now"))
+app.command("now")(patch_now.now)
 app.command("run")(patch_run.run)
 app.add_typer(patch_batch.app, name="batch")
 COLUMNS: dict[str, Column] = {

@@ -10,20 +10,47 @@ import typer
 from nanny_ops.cli.operator.patching.order import follow_order, show_orders, show_status
 from nanny_ops.cli.operator.patching.patch_run import resolve_target
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
+from nanny_ops.cli.operator.support.name_lookup import ALL, Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument
+from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
+from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Limit, moment, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.reboot import DEFAULT_TIMEOUT, MAX_TIMEOUT, MIN_TIMEOUT, Reboot
 from nanny_ops.protocol.watch import END
 
-app = Noun("Reboot hosts and guests.")
+app = Noun("Reboot hosts and guests.", cls=with_default("now"))
 Order = Annotated[str, id_argument("ORDER", "reboots")]
+
+
+@app.command("now")
+def now(
+    ctx: typer.Context,
+    target: TargetName,
+    reason: Annotated[str, typer.Option(help="Reason, shown with the order.")] = "",
+    host: AsHost = False,
+    yes: Yes = False,
+    no_wait: NoWait = False,
+    as_json: AsJson = False,
+) -> None:
+    """Reboot one guest or host; 'now' may be left out.
+
+    It asks first, and waits until the target is up again; the exit code is 1 unless that is confirmed.
+    """
+    if as_json and not yes:
+        raise SettingsError("With --json nothing is asked; give --yes.")
+    with connect() as client:
+        found = find_target(client, target, host=host, ctx=ctx)
+        if not (yes or prompt.confirm(_question(client, found))):
+            typer.echo("Nothing was changed.", err=True)
+            raise typer.Exit(1)
+        _place(client, {**found.address, "reason": reason}, watch=not no_wait, as_json=as_json)
 
 
 @app.command("run")
@@ -67,13 +94,7 @@ def run(
         }
         if force:  # a control plane of an earlier release does not know it
             body["force"] = True
-        placed = client.place_reboot(body, key=str(uuid.uuid4()))
-        if watch:
-            _print_result(_follow(client, placed, as_json=as_json), as_json=as_json)
-        elif as_json:
-            show_one(asdict(placed), as_json=True)
-        else:
-            typer.echo(placed.id)
+        _place(client, body, watch=watch, as_json=as_json)
 
 
 @app.command("list")
@@ -116,6 +137,24 @@ def cancel(order: Order, as_json: AsJson = False) -> None:
     """Cancel a reboot that its agent has not acknowledged."""
     with connect() as client:
         show_status(client.cancel_reboot(order), as_json=as_json)
+
+
+def _question(client: Client, target: Target) -> str:
+    guests = [] if target.guest else client.inventory("guests", ALL, status="running")
+    if running := sum(guest["agent_id"] == target.agent_id for guest in guests):
+        stops = counted(running, "running guest stops", "running guests stop")
+        return f"{stops} with it; 'nanny-ops node patch' would move guests away first. Reboot {target.label} now?"
+    return f"Reboot {target.label} now?"
+
+
+def _place(client: Client, body: dict[str, Any], *, watch: bool, as_json: bool) -> None:
+    placed = client.place_reboot(body, key=str(uuid.uuid4()))
+    if watch:
+        _print_result(_follow(client, placed, as_json=as_json), as_json=as_json)
+    elif as_json:
+        show_one(asdict(placed), as_json=True)
+    else:
+        typer.echo(placed.id)
 
 
 def _follow(client: Client, placed: Reboot, *, as_json: bool) -> Reboot:

@@ -1,0 +1,56 @@
+"""``nanny-ops status``: what needs attention, the fleet in numbers, and the next patch night."""
+
+from collections.abc import Mapping
+from dataclasses import asdict
+from datetime import datetime
+
+import typer
+
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, age, show, show_one
+from nanny_ops.protocol.overview import FleetOverview, NextRun
+
+app = Noun()
+COLUMNS: dict[str, Column] = {"level": "level", "what": "title", "detail": "detail", "page": Extra("url")}
+LEVELS = {"bad": "problem", "warn": "warning"}
+UPDATES = {"security": "with security updates", "pending": "with other updates", "up_to_date": "up to date"}
+
+
+@app.command()
+def status(as_json: AsJson = False) -> None:
+    """Show what needs attention, and when the next patch night is."""
+    with connect() as client:
+        found = client.overview()
+    if as_json:
+        show_one(asdict(found), as_json=True)
+        return
+    if not (found.agents or found.guests):
+        typer.echo("No node has joined yet; 'nanny-ops join' prints the line to run on one.")
+        return
+    if found.attention:
+        rows = [asdict(item) | {"level": LEVELS.get(item.tone, item.tone)} for item in found.attention]
+        show(rows, COLUMNS, as_json=False, title="Needs attention")
+    else:
+        typer.echo("Nothing needs attention.")
+    typer.echo()
+    show_one(_summary(found), as_json=False)
+
+
+def _summary(found: FleetOverview) -> dict[str, str]:
+    return {
+        "agents": f"{found.healthy_agents} of {found.agents} healthy",
+        "guests": _parts(found.guests, {"running": "running"}),
+        "updates": _parts(found.updates, UPDATES),
+        "orders in 24 h": _parts(found.orders, {}),
+        "next night": "; ".join(map(_run, found.next_runs[:3])) or "none; 'nanny-ops schedule add' chooses one",
+    }
+
+
+def _parts(counts: Mapping[str, int], first: Mapping[str, str]) -> str:
+    names = dict.fromkeys([*first, *sorted(counts)])
+    return ", ".join(f"{counts[name]} {first.get(name, name)}" for name in names if counts.get(name)) or "none"
+
+
+def _run(run: NextRun) -> str:
+    return f"{datetime.fromisoformat(run.local_start):%a %Y-%m-%d %H:%M %Z} ({run.schedule}, {age(run.start)})"

@@ -1,0 +1,56 @@
+"""The argument TARGET of ``investigate``, ``patch`` and ``reboot``: a guest's number or name, or a host."""
+
+import difflib
+from dataclasses import dataclass
+from typing import Annotated, Any
+
+import typer
+
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, pick
+from nanny_ops.cli.terminal.value_format import printable
+from nanny_ops.client import Client
+from nanny_ops.errors import NotFound, SettingsError
+
+TargetName = Annotated[str, typer.Argument(metavar="TARGET", help="A guest's name or number, or a host.")]
+AsHost = Annotated[bool, typer.Option("--host", help="TARGET is a host, even if a guest has that name.")]
+Yes = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
+NoWait = Annotated[bool, typer.Option("--no-wait", help="Print its id, and do not wait for the end.")]
+
+
+@dataclass(frozen=True)
+class Target:
+    """A guest with its row of the inventory, or the host of an agent."""
+
+    agent_id: str
+    name: str
+    guest: dict[str, Any] | None = None
+
+    @property
+    def address(self) -> dict[str, str]:
+        """Return the fields that name it in an order."""
+        guest = self.guest
+        return {"agent_id": self.agent_id} | ({"vmid": f"{guest['kind']}-{guest['vmid']}"} if guest else {})
+
+    @property
+    def label(self) -> str:
+        """Return ``101 web1 on pve1``, or the name of a host."""
+        return printable(f"{self.guest['vmid']} {self.name} on {self.guest['node']}" if self.guest else self.name)
+
+
+def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | None = None) -> Target:
+    """Return the guest with this name or number, or else the host. Raises NotFound, Conflict.
+
+    ``ctx`` is that of a command whose verb may be left out: a name that resembles another verb is a SettingsError.
+    """
+    guests = [] if host else client.inventory("guests", ALL)
+    if any(str(guest.get(key)) == name for guest in guests for key in GUEST_NAMES):
+        guest = pick(guests, name, GUEST_NAMES, "guest")
+        return Target(guest["agent_id"], guest["name"], guest)
+    # Exact names only: the number of a guest that is gone may be the start of an agent's id.
+    if any(name in {agent["agent_id"], agent["hostname"]} for agent in client.agents(ALL)):
+        agent = find_agent(client, name)
+        return Target(agent["agent_id"], agent["hostname"])
+    verbs = getattr(ctx.parent.command, "commands", ()) if ctx and ctx.parent else ()
+    if near := difflib.get_close_matches(name, verbs, n=1):
+        raise SettingsError(f"There is no guest, host or command '{name}'. Did you mean '{near[0]}'?")
+    raise NotFound(f"There is no guest or host '{name}'; see 'nanny-ops guest list' and 'nanny-ops agent list'.")

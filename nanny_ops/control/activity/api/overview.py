@@ -1,0 +1,40 @@
+"""The overview, for ``nanny-ops status``."""
+
+from nanny_ops.control.activity import overview
+from nanny_ops.control.activity.pages import attention
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.http.router import Router
+from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.protocol.overview import Attention, FleetOverview, NextRun
+
+router = Router(prefix="/api", tags=["proxmox"])
+
+
+@router.get("/overview")
+async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
+    """Show what needs attention, the same as the console's first page, with the fleet in numbers and the next runs."""
+    now = control.clock()
+
+    def load(tx: Tx) -> FleetOverview:
+        fleet = overview.load(tx, person, control.settings, now)
+        guests = attention.GuestCounts(guest_search.load(tx, person, now, rated=True))
+        runs = [
+            NextRun(schedule=schedule.name, start=schedule.next.start, local_start=schedule.next.local_start)
+            for schedule in fleet.schedules
+            if schedule.next and schedule.state != "paused"
+        ]
+        return FleetOverview(
+            attention=[
+                Attention(tone=item.tone, title=item.title, detail=item.detail or "", url=control.public_url + item.url)
+                for item in attention.list_items(fleet, guests)
+            ],
+            agents=len(fleet.agents),
+            healthy_agents=sum(agent.health_status == "healthy" for agent in fleet.agents),
+            guests=dict(guests.statuses),
+            updates={state: count for state, count in guests.updates.items() if state},
+            orders=fleet.last_day,
+            next_runs=sorted(runs, key=lambda run: run.start),
+        )
+
+    return await control.database.read(load)

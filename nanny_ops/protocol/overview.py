@@ -1,0 +1,38 @@
+"""The overview of a fleet, as the console's first page shows it."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, kw_only=True)
+class Attention:
+    """Something that needs a person; ``tone`` is bad, warn or unknown, and ``url`` its page of the console."""
+
+    tone: str
+    title: str
+    detail: str
+    url: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class NextRun:
+    """When a schedule runs next, in UTC and in the time zone of its window."""
+
+    schedule: str
+    start: str
+    local_start: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class FleetOverview:
+    """What needs attention, the most urgent first, and the fleet in numbers."""
+
+    attention: list[Attention]
+    #: Agents, and how many of them are healthy.
+    agents: int
+    healthy_agents: int
+    #: Guests by their status, and by their updates: security, pending, up_to_date or unknown.
+    guests: dict[str, int]
+    updates: dict[str, int]
+    #: The orders of the last 24 hours by their status.
+    orders: dict[str, int]
+    next_runs: list[NextRun]

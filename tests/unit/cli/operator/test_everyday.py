@@ -1,0 +1,161 @@
+"""``status``, ``updates``, ``patch GUEST`` and ``reboot GUEST`` against the app, whose agents are simulated."""
+
+import html
+import json
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+from typer.testing import CliRunner
+
+from nanny_ops.cli.operator.fleet import status, updates
+from nanny_ops.cli.operator.investigations import investigation
+from nanny_ops.cli.operator.main import app
+from nanny_ops.cli.operator.patching import order, patch_now, reboot
+from nanny_ops.client import Client
+from nanny_ops.errors import Conflict, NotFound, SettingsError, Unreachable
+from tests.fakes.simulated_fleet import SimulatedFleet
+
+pytestmark = pytest.mark.usefixtures("sim")
+
+
+@pytest.fixture
+def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: pytest.MonkeyPatch) -> SimulatedFleet:
+    """Return a second cluster, in which time passes while a command watches."""
+    control = fleet.app.state.control
+    simulated = SimulatedFleet(control.database, now)
+    simulated.by_vmid.update(dict.fromkeys(range(100, 110)))  # the numbers of the first cluster are taken
+    simulated.add_cluster("home", ["n1"], {"shop": "", "wiki": "", "log": ""})
+    control.clock = lambda: simulated.now
+
+    def watch(*_: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+        for _step in range(40):
+            simulated.run(10)
+            yield "", {}
+
+    monkeypatch.setattr(Client, "watch", watch)
+    for module in (status, updates, patch_now, reboot, investigation):
+        monkeypatch.setattr(module, "connect", order.connect)
+    return simulated
+
+
+def run(line: str, answer: str = "") -> Any:
+    return CliRunner().invoke(app, line, input=answer, prog_name="nanny-ops")
+
+
+def test_patch_shows_what_it_will_do_and_does_it_with_care(sim: SimulatedFleet) -> None:
+    sim.machines["shop"].reboot_required = True
+    done = run("patch 110", "y\n")
+    assert done.exit_code == 0, (done.output, done.exception)
+    assert done.stderr.index("A reboot follows") < done.stderr.index("Patch 110 shop on n1 now?")
+    assert "Patching.\nRebooting.\n" in done.stderr
+    assert done.stdout.splitlines()[-1] == "110 shop on n1: ok. It was rebooted."
+    assert [(job.machine.name, job.kind) for job in sim.jobs] == [("shop", kind) for kind in ("apply", "reboot")]
+    terms = sim.jobs[0].order.request
+    assert (terms["protect"], [probe["kind"] for probe in terms["probes"]]) == ("prefer-snapshot", ["services"])
+
+
+@pytest.mark.parametrize("verb", ["patch", "reboot"])
+def test_nothing_happens_without_a_yes(fleet: TestClient, verb: str) -> None:
+    assert run(f"{verb} shop", "n\n").exit_code == 1
+    for line in (f"{verb} shop", f"{verb} shop --json"):
+        assert "--yes" in str(run(line).exception)
+    assert fleet.get("/api/orders").json()["total"] == 0
+
+
+@pytest.mark.parametrize(
+    ("fault", "code"),
+    [
+        ({"outcome": "rolled_back"}, 14),
+        ({"outcome": "refused"}, 11),
+        ({"reboot_required": True, "reboot_outcome": "refused"}, 13),
+        ({"reboot_required": True, "reboot_outcome": "unknown"}, 17),
+    ],
+)
+def test_a_failure_has_its_exit_code_and_leaves_nothing_open(
+    fleet: TestClient, sim: SimulatedFleet, fault: dict[str, Any], code: int
+) -> None:
+    vars(sim.machines["wiki"]).update(fault)
+    done = run("patch --yes wiki --json")
+    assert (done.exit_code, json.loads(done.stdout)["state"]) == (code, "failed")
+    assert [rollout["state"] for rollout in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
+
+
+def test_a_lost_connection_is_no_success(monkeypatch: pytest.MonkeyPatch) -> None:
+    def watch(*_: Any) -> None:
+        raise Unreachable
+
+    monkeypatch.setattr(Client, "watch", watch)
+    done = run("patch shop --yes")
+    assert (done.exit_code, "The result is unknown" in done.stderr) == (17, True)
+
+
+@pytest.mark.parametrize(
+    ("line", "kind"),
+    [("shop --dry-run", "dry-run"), ("shop --yes --no-reboot", "apply"), ("n1 --yes", "apply")],
+)
+def test_what_is_not_rebooted(sim: SimulatedFleet, line: str, kind: str) -> None:
+    for machine in sim.machines.values():
+        machine.reboot_required = True
+    assert run(f"patch {line}").exit_code == 0
+    assert [(job.machine.name, job.kind) for job in sim.jobs] == [(line.split()[0], kind)]
+
+
+@pytest.mark.parametrize(
+    ("line", "kind", "said"),
+    [
+        ("patch 999", NotFound, "no guest or host '999'"),
+        ("patch db1", Conflict, "db1 is left out"),
+        ("patch far", Conflict, "pve3"),
+        ("patch lsit", SettingsError, "Did you mean 'list'?"),
+        ("reboot cancle", SettingsError, "Did you mean 'cancel'?"),
+    ],
+)
+def test_a_target_that_will_not_do(line: str, kind: type[Exception], said: str) -> None:
+    error = run(f"{line} --yes").exception
+    assert (type(error), said in str(error)) == (kind, True), error
+
+
+def test_a_guest_with_the_name_of_a_verb(sim: SimulatedFleet) -> None:
+    assert run("patch log").exit_code == 2
+    assert run("patch now log --yes --no-wait").stdout.startswith("rollout-")
+
+
+def test_reboot_waits_for_the_end_and_warns_of_the_guests_of_a_node(sim: SimulatedFleet) -> None:
+    assert "3 running guests stop with it" in run("reboot n1", "n\n").stderr
+    sim.machines["wiki"].reboot_outcome = "unknown"
+    assert [run(f"reboot {name} --yes").exit_code for name in ("shop", "wiki")] == [0, 1]
+    assert sim.begun("reboot") == ["shop", "wiki"]
+
+
+def test_investigate_needs_no_question() -> None:
+    assert json.loads(run("investigate shop --json").stdout)["target"] == "lxc:110"
+
+
+def test_status_says_what_the_console_says(fleet: TestClient, sim: SimulatedFleet) -> None:
+    sim.machines["wiki"].outcome = "rolled_back"
+    run("patch wiki --yes")
+    shown, page = run("status").stdout, html.unescape(fleet.get("/console").text)
+    titles = [item["title"] for item in json.loads(run("status --json").stdout)["attention"]]
+    assert "Patch of wiki: rolled back" in titles
+    assert [title for title in titles if title not in page or title not in shown] == []
+    assert " of 3 healthy" in shown
+    assert "'nanny-ops schedule add'" in shown
+
+
+def test_status_names_the_next_night(fleet: TestClient) -> None:
+    window = {"name": "night", "cron": "0 2 * * sat", "duration_seconds": 3600, "time_zone": "Asia/Tokyo"}
+    fleet.post("/api/windows", json=window).raise_for_status()
+    schedule = {"name": "weekly", "window": "night", "all": True, "policy": {"mode": "dry-run"}}
+    fleet.post("/api/schedules", json=schedule).raise_for_status()
+    (line,) = [line for line in run("status").stdout.splitlines() if "next night" in line]
+    assert " Sat " in line
+    assert "02:00 UTC+09:00 (weekly" in line
+
+
+def test_updates_lists_without_a_verb_and_by_its_former_names() -> None:
+    listed = run("updates --json").stdout
+    assert "shop" in listed
+    assert {run(f"{noun} list --json").stdout for noun in ("updates", "pending", "upkeep")} == {listed}
