@@ -7,12 +7,15 @@ import httpx
 
 from nanny_ops.errors import (
     BadRequest,
+    CodeRefused,
+    CodeRequired,
     Conflict,
     Forbidden,
     Internal,
     NannyError,
     NotFound,
     RateLimited,
+    SecondFactorMissing,
     TooLarge,
     Unauthorized,
     Unavailable,
@@ -27,6 +30,8 @@ NAMED: dict[int, type[NannyError]] = {
     400: BadRequest, 401: Unauthorized, 403: Forbidden, 404: NotFound, 409: Conflict, 413: TooLarge,
     422: ValidationFailed, 429: RateLimited, 503: Unavailable,
 }  # fmt: skip
+#: Errors that a status does not tell apart, by their codes.
+BY_CODE = {kind.operator_code: kind for kind in (CodeRequired, CodeRefused, SecondFactorMissing)}
 
 
 def is_answer(answer: httpx.Response) -> bool:
@@ -45,7 +50,8 @@ def refusal(answer: httpx.Response) -> NannyError:
         body, fallback = {}, foreign
     nested = body.get("error") if isinstance(body, dict) else None
     message = nested.get("message") if isinstance(nested, dict) else body.get("error_description") if nested else None
-    kind = NAMED.get(answer.status_code, Internal)
+    code = str(nested.get("code")) if isinstance(nested, dict) else ""
+    kind = BY_CODE.get(code) or NAMED.get(answer.status_code, Internal)
     text = str(message or fallback)
     about = _about(body)
     wait = seconds_to_wait(answer.headers.get("retry-after"), answer.headers.get("date"))

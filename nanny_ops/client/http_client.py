@@ -133,10 +133,17 @@ class Client(
         """Close all connections."""
         self._http.close()
 
-    def login(self, email: str, password: str) -> tuple[str, str]:
-        """Sign in; return the token and the refresh token (empty from an older control plane). Raises LoginFailed."""
+    def login(self, email: str, password: str, code: str = "") -> tuple[str, str]:
+        """Sign in; return the token and the refresh token (empty from an older control plane).
+
+        ``code`` is that of a second factor. Raises LoginFailed, or its kinds CodeRequired, CodeRefused and
+        SecondFactorMissing.
+        """
+        credentials = {"email": email, "password": password} | ({"code": code} if code else {})
         try:
-            answer = self._send("POST", "/api/auth/login", body={"email": email, "password": password})
+            answer = self._send("POST", "/api/auth/login", body=credentials)
+        except LoginFailed:
+            raise
         except Unauthorized as error:
             raise LoginFailed(error.message) from error
         body = self._fields(answer, "access_token")

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 else:
     wire = LazyModule("nanny_ops.protocol.user")
 
+SECOND_FACTOR = "/api/auth/second-factor"
+
 
 def ending(*, end_left_behind: bool) -> dict[str, str] | None:
     """Return the query that ends what an account leaves behind."""
@@ -22,7 +24,7 @@ def ending(*, end_left_behind: bool) -> dict[str, str] | None:
 
 
 class UserCalls(Calls):
-    """Methods of :class:`nanny_ops.client.Client` for accounts; only one's own password needs no admin."""
+    """Methods of :class:`nanny_ops.client.Client` for accounts; one's own password and second factor need no admin."""
 
     def users(self, limit: int, **filters: str) -> list[wire.User]:
         """List accounts by address; the filter is email. Raises Forbidden."""
@@ -61,6 +63,28 @@ class UserCalls(Calls):
         path = f"/api/users/{segment(user_id)}/password"
         changed: bool = self._fields(self._send("PUT", path, body=body, repeatable=True), "changed")["changed"]
         return changed
+
+    def second_factor_key(self, email: str, password: str) -> wire.SecondFactorKey:
+        """Return a new key for an authenticator app; no token is needed. Raises Unauthorized, Conflict."""
+        answer = self._send("POST", f"{SECOND_FACTOR}/key", body={"email": email, "password": password})
+        return self._record(wire.SecondFactorKey, self._json(answer))
+
+    def add_second_factor(self, setup_token: str, code: str) -> wire.SecondFactorAdded:
+        """Turn a key on with its code. All sessions of the account end, also that of this client.
+
+        Raises Unauthorized, Conflict, ValidationFailed.
+        """
+        answer = self._send("POST", SECOND_FACTOR, body={"setup_token": setup_token, "code": code})
+        return self._record(wire.SecondFactorAdded, self._json(answer))
+
+    def renew_recovery_codes(self, code: str) -> list[str]:
+        """Replace one's own recovery codes. Raises Forbidden, Conflict, RateLimited."""
+        answer = self._send("POST", f"{SECOND_FACTOR}/recovery-codes", body={"code": code})
+        return self._record(wire.RecoveryCodes, self._json(answer)).recovery_codes
+
+    def remove_second_factor(self, code: str) -> None:
+        """Remove one's own second factor. Raises Forbidden, Conflict, RateLimited."""
+        self._fields(self._send("POST", f"{SECOND_FACTOR}/remove", body={"code": code}), "success")
 
     def remove_user(self, user_id: str, *, end_left_behind: bool = False) -> wire.User:
         """Remove an account. Raises NotFound, Forbidden, Conflict."""

@@ -73,7 +73,7 @@ def make_state(settings: Settings) -> State:
     state: State = State(
         settings=settings,
         database=database,
-        sessions=Sessions(keyring, database),
+        sessions=Sessions(keyring, database, lambda: settings.second_factor == "required"),
         bus=bus,
         streams=Streams(database, bus),
         limits=Limits(enabled=settings.rate_limits == "on"),

@@ -118,6 +118,9 @@ class Settings(BaseModel):
     authorized_javascript_origins: Annotated[str, AfterValidator(_check_origins)] = Field(
         "", description="Origins of other sites whose pages may call the API, separated by commas."
     )
+    second_factor: Literal["optional", "required"] = Field(
+        "optional", description="With required, whoever signs in with a password must set up an authenticator app."
+    )
     oidc_issuer: BaseUrl = Field(
         "https://accounts.google.com", description="Issuer URL of the OpenID Connect provider."
     )
@@ -280,6 +283,7 @@ class Settings(BaseModel):
         "log_format",
         "log_level",
         "snapshot_prune",
+        "second_factor",
         "investigation_after_patch",
         "llm_provider",
         "llm_on_failure",

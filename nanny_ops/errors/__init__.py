@@ -7,7 +7,8 @@
     │   ├── ValidationFailed (400 to agents, 422 to operators): DataUnreadable · DataInvalid · MessageInvalid
     │   ├── UnknownChannel · UnknownAction · NoScriptForTarget · OperationMismatch
     │   └── AuthorizationPending · SlowDown · ExpiredToken · AccessDenied · InvalidGrant      RFC 8628, RFC 6749
-    ├── Unauthorized (401): TokenMissing · TokenMalformed · TokenInvalid · TokenExpired · LoginFailed · PasswordRequired
+    ├── Unauthorized (401): TokenMissing · TokenMalformed · TokenInvalid · TokenExpired · PasswordRequired
+    │   └── LoginFailed: CodeRequired · CodeRefused · SecondFactorMissing
     ├── Forbidden (403): AgentRevoked · FileForbidden
     ├── NotFound (404): FileMissing
     ├── MethodNotAllowed (405)
@@ -60,6 +61,8 @@ from nanny_ops.errors.answer import (
     AuthorizationPending,
     BadRequest,
     BodyLate,
+    CodeRefused,
+    CodeRequired,
     Conflict,
     ExpiredToken,
     Fenced,
@@ -76,6 +79,7 @@ from nanny_ops.errors.answer import (
     OperationMismatch,
     PasswordRequired,
     RateLimited,
+    SecondFactorMissing,
     SlowDown,
     TargetBusy,
     TokenExpired,
@@ -163,6 +167,8 @@ __all__ = [
     "BadRequest",
     "BodyLate",
     "BudgetExhausted",
+    "CodeRefused",
+    "CodeRequired",
     "CommandRefused",
     "Conflict",
     "DataInvalid",
@@ -224,6 +230,7 @@ __all__ = [
     "Rejected",
     "RunFailed",
     "RunTimeout",
+    "SecondFactorMissing",
     "ServiceFailed",
     "ServiceTimeout",
     "SettingsError",

@@ -131,6 +131,27 @@ class LoginFailed(Unauthorized):
     code = "login_failed"
 
 
+class CodeRequired(LoginFailed):
+    """This account has a second factor; send the code of its authenticator app, or a recovery code, as 'code'."""
+
+    code = "code_required"
+    operator_code = "AUTH_CODE_REQUIRED"
+
+
+class CodeRefused(LoginFailed):
+    """The code is wrong, or was used already."""
+
+    code = "code_refused"
+    operator_code = "AUTH_CODE_REFUSED"
+
+
+class SecondFactorMissing(LoginFailed):
+    """Every account here needs a second factor; sign in to the console or run 'nanny-ops login' to set one up."""
+
+    code = "second_factor_missing"
+    operator_code = "AUTH_SECOND_FACTOR_MISSING"
+
+
 class Forbidden(NannyError):
     """You have no permission for this."""
 

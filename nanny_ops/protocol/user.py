@@ -80,6 +80,7 @@ class User:
     #: Names of these teams by ID.
     team_names: dict[str, str] = field(default_factory=dict)
     left_behind: list[LeftBehind] = field(default_factory=list)
+    second_factor: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -90,6 +91,27 @@ class SessionTokens:
     token_type: str
     expires_in: int
     refresh_token: str = field(repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SecondFactorKey:
+    """A new key for an authenticator app, in Base32 and as the URI of a QR code; ``setup_token`` confirms it."""
+
+    key: str = field(repr=False)
+    uri: str = field(repr=False)
+    setup_token: str = field(repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecoveryCodes:
+    """Codes that each stand in for the authenticator app once; they are shown only now."""
+
+    recovery_codes: list[str] = field(repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SecondFactorAdded(SessionTokens, RecoveryCodes):
+    """The recovery codes of a new second factor, and the tokens of a new session."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -126,3 +148,5 @@ class CurrentUser(UserName):
     created_at: str
     updated_at: str
     teams: list[UserTeam]
+    second_factor: bool = False
+    recovery_codes_left: int = 0

@@ -34,6 +34,8 @@ class Person:
     home: Collection[str] = ()
     #: The team that the request named; ``roles`` then has only this one.
     chosen: str = ""
+    #: Whether this is a session that began with a password, of an account without a second factor.
+    by_password_alone: bool = False
 
     @property
     def teams(self) -> Collection[str]:

@@ -2,7 +2,7 @@
 
 import secrets
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
@@ -11,9 +11,10 @@ import structlog
 
 from nanny_ops.control.accounts import tokens
 from nanny_ops.control.accounts.audit import RIGHTS
+from nanny_ops.control.accounts.identity import NO_HASH
 from nanny_ops.control.accounts.keyring import Audience, Claims, Keyring
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
-from nanny_ops.control.accounts.store import audit_store, team_store, token_store, user_store
+from nanny_ops.control.accounts.store import audit_store, second_factor_store, team_store, token_store, user_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.grouped_read import GroupedRead
@@ -28,6 +29,8 @@ CACHE_SECONDS = 600.0
 #: Seconds between two checks for rights that another process has changed, and the minimum after a notification.
 RECHECK_INTERVAL, MIN_RECHECK_INTERVAL = 5.0, 0.1
 SIGNED_OUT = "The token was revoked by signing out; sign in again."
+#: Begins the id of a session of single sign-on, whose second factor is the provider's.
+BY_PROVIDER = "sso-"
 
 
 class Sessions:
@@ -37,8 +40,9 @@ class Sessions:
     log, which is read once for all tokens.
     """
 
-    def __init__(self, keyring: Keyring, database: Database) -> None:
-        """Start with an empty cache."""
+    def __init__(self, keyring: Keyring, database: Database, requires_code: Callable[[], bool] = lambda: False) -> None:
+        """Start with an empty cache; ``requires_code`` says whether a password alone is not enough at present."""
+        self._requires_code = requires_code
         self.keyring = keyring
         self._database = database
         self._known: OrderedDict[str, tuple[Principal, Claims, float]] = OrderedDict()
@@ -50,6 +54,12 @@ class Sessions:
 
     async def resolve(self, token: str, now: datetime) -> tuple[Principal, Claims]:
         """Return the token's principal. Raises TokenInvalid, TokenExpired, AgentRevoked or Forbidden."""
+        principal, claims = await self._resolve(token, now)
+        if isinstance(principal, Person) and principal.by_password_alone and self._requires_code():
+            raise TokenInvalid("Every account here now needs a second factor; sign in again to set one up.")
+        return principal, claims
+
+    async def _resolve(self, token: str, now: datetime) -> tuple[Principal, Claims]:
         if not 0 <= now.timestamp() - self._checked_at < self._trusted:
             await self._check_rights(now.timestamp())
         known = self._known.get(token)
@@ -123,9 +133,10 @@ class Sessions:
         self._known.clear()
 
 
-def begin(keyring: Keyring, user_id: str, now: datetime) -> dict[str, Any]:
+def begin(keyring: Keyring, user_id: str, now: datetime, *, by_provider: bool = False) -> dict[str, Any]:
     """Return the tokens of a new session, as OAuth 2.0 names them."""
-    return _tokens(keyring, user_id, secrets.token_hex(12), now.timestamp(), now)
+    session = (BY_PROVIDER if by_provider else "") + secrets.token_hex(12)
+    return _tokens(keyring, user_id, session, now.timestamp(), now)
 
 
 def renew(tx: Tx, keyring: Keyring, token: str, now: datetime) -> dict[str, Any]:
@@ -136,7 +147,7 @@ def renew(tx: Tx, keyring: Keyring, token: str, now: datetime) -> dict[str, Any]
     claims = keyring.read_session(token, now)
     if user_store.is_revoked(tx, claims.session):
         raise TokenInvalid(SIGNED_OUT)
-    _person(tx, claims.user_id, claims.issued)
+    _user(tx, claims.user_id, claims.issued)
     return _tokens(keyring, claims.user_id, claims.session, claims.began, now)
 
 
@@ -159,7 +170,9 @@ def _find_agents(tx: Tx, presented: Sequence[Claims]) -> list[tuple[agent_store.
 def _signed_in(tx: Tx, claims: Claims) -> Person:
     if user_store.is_revoked(tx, claims.jti):
         raise TokenInvalid(SIGNED_OUT)
-    return _person(tx, claims.subject, claims.issued)
+    user = _user(tx, claims.subject, claims.issued)
+    by_password = user.password_hash != NO_HASH and not claims.jti.startswith(BY_PROVIDER)
+    return replace(as_person(tx, user), by_password_alone=by_password and second_factor_store.get(tx, user.id) is None)
 
 
 def _holder(tx: Tx, secret: str, now: datetime) -> tuple[token_store.Token, Principal]:
@@ -168,7 +181,7 @@ def _holder(tx: Tx, secret: str, now: datetime) -> tuple[token_store.Token, Prin
         return found, replace(_agent(agent_store.find(tx, found.agent_id)), token_id=found.id)
     if found.kind != "operator":
         raise TokenInvalid("This token enrols agents, and does nothing else.")
-    owner = _person(tx, found.created_by)
+    owner = as_person(tx, _user(tx, found.created_by))
     role = owner.roles.get(found.team_id)
     if role is None:
         raise Forbidden("The creator of this token is no longer in its team.")
@@ -177,15 +190,15 @@ def _holder(tx: Tx, secret: str, now: datetime) -> tuple[token_store.Token, Prin
     return found, replace(scoped, token_id=found.id)
 
 
-def _person(tx: Tx, user_id: str, issued: float | None = None) -> Person:
+def _user(tx: Tx, user_id: str, issued: float | None = None) -> user_store.User:
     user = user_store.get(tx, user_id)
     if user is None:
         raise TokenInvalid
     if user.disabled:
         raise Forbidden("This account is disabled.")
     if issued is not None and user.sessions_since is not None and issued < user.sessions_since.timestamp():
-        raise TokenInvalid("The password was changed since; sign in again.")
-    return as_person(tx, user)
+        raise TokenInvalid("The password or the second factor was changed since; sign in again.")
+    return user
 
 
 def _agent(agent: agent_store.Agent | None) -> HostAgent:

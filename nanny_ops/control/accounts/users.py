@@ -58,7 +58,10 @@ def add(
 
 
 async def authenticate(database: Database, email: str, password: str, now: datetime) -> user_store.User:
-    """Check a password and return its account. Raises LoginFailed, always after the same time."""
+    """Check a password and return its account. Raises LoginFailed, always after the same time.
+
+    This is not yet a sign-in: :func:`nanny_ops.control.accounts.second_factor.sign_in` finishes and logs that.
+    """
     user = await database.read(lambda tx: user_store.by_email(tx, email))
     stored = user.password_hash if user is not None else _NOBODY
     matches = await asyncio.to_thread(is_password, stored, password)
@@ -67,7 +70,6 @@ async def authenticate(database: Database, email: str, password: str, now: datet
         known: dict[str, Any] = {"email": user.email, "disabled": user.disabled} if user is not None else {}
         await database.write(lambda tx: audit.note(tx, "login_failed", user.id if user else "", now, **known))
         raise LoginFailed
-    await database.write(lambda tx: audit.note_sign_in(tx, user, now))
     return user
 
 

@@ -8,9 +8,9 @@ from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime
 
-from nanny_ops.control.accounts import audit, users
+from nanny_ops.control.accounts import audit, second_factor, users
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import team_store, token_store, user_store
+from nanny_ops.control.accounts.store import second_factor_store, team_store, token_store, user_store
 from nanny_ops.control.accounts.store.user_store import User
 from nanny_ops.control.admin import left_behind
 from nanny_ops.control.db.database import Tx
@@ -91,6 +91,7 @@ def set_password(tx: Tx, person: Person, user_id: str, hashed: str, now: datetim
     if user.id != person.id:
         require_current_rights(tx, person)
     user_store.change(tx, user.id, password_hash=hashed, sessions_since=now, updated_at=now)
+    second_factor.unlock(tx, user.id)  # whoever has guessed no longer has the password
     audit.note(tx, "user.password", user.id, now, email=user.email)
     return user
 
@@ -120,6 +121,7 @@ def to_response(tx: Tx, user: User) -> wire.User:
         team_names={team_id: name for team_id, name in team_store.names(tx).items() if team_id in roles},
         created_at=stamp(user.created_at),
         updated_at=stamp(user.updated_at),
+        second_factor=second_factor_store.get(tx, user.id) is not None,
     )
 
 

@@ -26,6 +26,7 @@ LABELS = {
     "rate_limit_requests": "Requests per minute",
     "max_message_length": "Characters per message",
     "max_thread_messages": "Messages per conversation",
+    "second_factor": "Second factor",
     "metrics_retention_hours": "Keep raw metrics for (hours)",
     "event_retention_hours": "Keep events for (hours)",
     "output_retention_days": "Keep outputs for (days)",

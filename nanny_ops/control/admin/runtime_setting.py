@@ -20,6 +20,7 @@ GROUPS = {
     "Snapshots": ("snapshot_keep", "snapshot_max_age_hours", "snapshot_prune"),
     "Investigations": ("investigation_after_patch", "investigation_schedule_hours", "llm_daily_tokens"),
     "Conversations": ("rate_limit_requests", "max_message_length", "max_thread_messages"),
+    "Sign-in": ("second_factor",),
     "Retention": (
         "metrics_retention_hours",
         "event_retention_hours",
@@ -70,6 +71,10 @@ def change(tx: Tx, person: Person, settings: Settings, values: Mapping[str, int 
             raise Conflict(f"{name} is set in the configuration file or the environment; change it there.", field=name)
         if value == (before := stored.get(name, default)):
             continue
+        if (name, value) == ("second_factor", "required") and person.by_password_alone:
+            raise Conflict(
+                "Set up your own second factor first, under Your account: this would sign you out.", field=name
+            )
         if value == default:
             runtime_setting_store.remove(tx, name)
         else:

@@ -117,7 +117,7 @@ async def _refuse(request: Request, error: NannyError) -> Response:
         query = f"?{urlencode({'next': target})}" if target not in {"", browser.HOME_PAGE} else ""
         return RedirectResponse(browser.SIGN_IN_PAGE + query, HTTPStatus.SEE_OTHER)
     # A forged form must not come back filled in, one click from being sent.
-    if request.state.origin and (person is not None or request.scope["path"] == browser.SIGN_IN_PAGE):
+    if request.state.origin and (person is not None or request.scope["path"].startswith(browser.SIGN_IN_PAGE)):
         request.state.refused = FormState(await request.form(), error)
         return _FormRedisplay(request.state.origin)
     status = getattr(error, "operator_status", error.status)

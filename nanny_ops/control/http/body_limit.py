@@ -39,8 +39,11 @@ LIMITS: dict[str, BodyLimit | None] = {
     "/api/auth/dev_login": SIGN_IN,
     "/api/auth/login": SIGN_IN,
     "/api/auth/refresh": SIGN_IN,
+    "/api/auth/second-factor": SIGN_IN,
+    "/api/auth/second-factor/key": SIGN_IN,
     "/api/auth/token": SIGN_IN,
     "/console/sign-in": SIGN_IN,
+    "/console/sign-in/code": SIGN_IN,
     "/api/agent": None,  # older agents also enrol here; see api/metrics.py
     "/api/agent-policy": LARGE_REPORT,
     "/api/drains/{order_id}/result": LARGE_REPORT,

@@ -24,6 +24,7 @@ SIGN_IN_ERRORS = {
     "unmanaged_account": "This Google account is not managed by a domain in oidc_signup_domains. Choose the account "
     "of your organization, or ask an admin for an account.",
     "server_error": "Single sign-on has failed. Try again, or use your password.",
+    "expired": "The time for the code has run out, or the account was changed meanwhile. Sign in again.",
     "no_account": "There is no enabled account for this identity. Ask an admin for one.",
 }
 #: The cookie that carries the cause of ``server_error`` to the sign-in page, encrypted, and its seconds.

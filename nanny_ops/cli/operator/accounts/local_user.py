@@ -6,7 +6,7 @@ from dataclasses import asdict, replace
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
-from nanny_ops.control.accounts import sessions, tokens, users
+from nanny_ops.control.accounts import second_factor, sessions, tokens, users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.admin import account
@@ -84,6 +84,11 @@ class LocalUsers:
         hashed = users.hash_password(password)
         self.within(lambda tx: account.set_password(tx, self.get_person(tx), user_id, hashed, now()))
         return True
+
+    def reset_second_factor(self, email: str) -> bool:
+        """Remove an account's second factor; return whether it had one. The API has no such call. Raises NotFound."""
+        user_id = self.user(email).id
+        return self.within(lambda tx: second_factor.reset(tx, account.visible(tx, self.get_person(tx), user_id), now()))
 
     def remove_user(self, user_id: str, *, end_left_behind: bool = False) -> User:
         """Remove an account. Raises NotFound, Conflict."""

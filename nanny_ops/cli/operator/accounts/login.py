@@ -6,11 +6,12 @@ from typing import Annotated
 
 import typer
 
+from nanny_ops.cli.operator.accounts import second_factor
 from nanny_ops.cli.operator.support import credential, trusted_ca
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.terminal import prompt, text_input
 from nanny_ops.client import Client
-from nanny_ops.errors import SettingsError
+from nanny_ops.errors import CodeRequired, SecondFactorMissing, SettingsError
 
 app = Noun(add_completion=True)
 
@@ -20,7 +21,11 @@ def login(
     url: Annotated[str, typer.Option(help="Address of the control plane; by default NANNY_URL.")] = "",
     email: Annotated[str, typer.Option(help="E-mail address to sign in with; asked for if left out.")] = "",
     password_stdin: Annotated[
-        bool, typer.Option("--password-stdin", help="Read the password from the first line of standard input.")
+        bool,
+        typer.Option(
+            "--password-stdin",
+            help="Read the password, then a code, from lines of standard input.",
+        ),
     ] = False,
     team: Annotated[
         str, typer.Option(help="Work only in this team, by name or id, until the next sign-in; by default NANNY_TEAM.")
@@ -46,14 +51,31 @@ def login(
     with Client(address, authority=anchors) as client:
         email = email or prompt.ask("E-mail", "--email")
         password = text_input.next_line() if password_stdin else prompt.ask("Password", "--password-stdin", hidden=True)
-        token, refresh_token = client.login(email, password)
-        team = team or os.environ.get("NANNY_TEAM", "")
+        token, refresh_token = _sign_in(client, email, password, has_person=not password_stdin)
+    team = team or os.environ.get("NANNY_TEAM", "")
+    with Client(address, token, authority=anchors) as client:
         team_id = client.team(team).id if team else ""  # the id stays when the team is renamed
     if anchors:
         trusted_ca.remember(os.environ, address, anchors)
     path = credential.store(os.environ, credential.Credential(address, token, team_id, refresh_token))
     where = f", for the team {team}" if team else ""
     typer.echo(f"Signed in to {address} as {email}{where}; the token is in {path}.")
+
+
+def _sign_in(client: Client, email: str, password: str, *, has_person: bool) -> tuple[str, str]:
+    """Return the tokens of a session, after asking for a code or setting up a second factor where that is needed."""
+    try:
+        return client.login(email, password)
+    except CodeRequired:
+        return second_factor.with_code(lambda code: client.login(email, password, code))
+    except SecondFactorMissing:
+        if not has_person:  # the key would end up in the log of a script
+            raise SecondFactorMissing(
+                "Every account here needs a second factor; to set one up, sign in without --password-stdin. "
+                "Scripts use NANNY_TOKEN."
+            ) from None
+        typer.echo("Every account here needs a second factor; set yours up now.", err=True)
+        return second_factor.set_up(client, email, password)
 
 
 def _anchors(address: str, ca_file: Path | None, fingerprint: str, *, trust: bool) -> str:

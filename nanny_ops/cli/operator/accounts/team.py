@@ -8,10 +8,11 @@ import typer
 
 from nanny_ops.cli.operator.accounts import left_behind
 from nanny_ops.cli.operator.accounts.left_behind import EndLeftBehind
-from nanny_ops.cli.operator.accounts.user import ROLES, Email, Local, is_local
+from nanny_ops.cli.operator.accounts.user import ROLES, Email, Local
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import is_local
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.errors import ValidationFailed
 

@@ -1,6 +1,5 @@
 """``nanny-ops user``: manage accounts through the API if signed in, otherwise directly in the local database."""
 
-import os
 import re
 from collections.abc import Mapping
 from dataclasses import asdict
@@ -8,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.accounts import left_behind
+from nanny_ops.cli.operator.accounts import left_behind, second_factor
 from nanny_ops.cli.operator.accounts.left_behind import EndLeftBehind
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.cli.operator.support.choice import choice
@@ -23,7 +22,13 @@ if TYPE_CHECKING:
     from nanny_ops.cli.operator.accounts.local_user import LocalUsers
 
 app = Noun("Accounts.")
-COLUMNS: dict[str, Column] = {"email": "email", "role": "role", "disabled": "disabled"}
+app.add_typer(second_factor.app, name="second-factor")
+COLUMNS: dict[str, Column] = {
+    "email": "email",
+    "role": "role",
+    "disabled": "disabled",
+    "second factor": "second_factor",
+}
 ROLES = get_args(Role)
 Email = Annotated[str, typer.Option("--email", help="E-mail address, which is the name to sign in with.")]
 Name = Annotated[str, typer.Option("--name", help="Display name.")]
@@ -138,15 +143,9 @@ def end_left(
         typer.echo(f"{user} has left nothing behind; what an enabled operator has made does not count.")
 
 
-def is_local(*, local: bool) -> bool:
-    """Return whether the database on this machine is meant: it is named, or nobody is signed in to a control plane."""
-    named = os.environ.get("NANNY_URL") or os.environ.get("NANNY_TOKEN")
-    return local or not (named or credential.file(os.environ).exists())
-
-
 def accounts(*, local: bool) -> "Client | LocalUsers":
     """Return the control plane that is named or signed in to, else the database on this machine."""
-    if is_local(local=local):
+    if credential.is_local(local=local):
         from nanny_ops.cli.operator.accounts.local_user import (
             LocalUsers,  # the control plane is not installed on clients
         )

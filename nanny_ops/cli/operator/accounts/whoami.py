@@ -6,6 +6,7 @@ from typing import Any
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect, find
 from nanny_ops.cli.terminal.table import AsJson, show_one
+from nanny_ops.protocol.plural import counted
 
 app = Noun()
 
@@ -30,6 +31,9 @@ def whoami(as_json: AsJson = False) -> None:
             "control plane": used.url,
             "roles": roles(found),
             "signed in by": source,
+            "second factor": f"on, {counted(found['recovery_codes_left'], 'recovery code')} left"
+            if found.get("second_factor")
+            else "off",
         },
         as_json=False,
     )

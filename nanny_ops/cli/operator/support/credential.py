@@ -59,6 +59,12 @@ def connect(*, everywhere: bool = False) -> Client:
     )
 
 
+def is_local(*, local: bool) -> bool:
+    """Return whether the database on this machine is meant: it is named, or nobody is signed in to a control plane."""
+    named = os.environ.get("NANNY_URL") or os.environ.get("NANNY_TOKEN")
+    return local or not (named or file(os.environ).exists())
+
+
 def team() -> str:
     """Return the team that was chosen, by ``--team``, NANNY_TEAM or at the sign-in; empty where none was."""
     if chosen := os.environ.get("NANNY_TEAM", ""):

@@ -169,7 +169,7 @@ async def finish_single_sign_on(
     user = await control.database.write(lambda tx: account_identity.sign_in(tx, control.settings, identity, now))
     if isinstance(user, str):
         return _refuse(attempt.target, user)
-    tokens = sessions.begin(control.sessions.keyring, user.id, now)
+    tokens = sessions.begin(control.sessions.keyring, user.id, now, by_provider=True)
     set_session_cookie(request, user.id, now, control.sessions.keyring.read_access(tokens["access_token"], now).jti)
     if attempt.target.startswith("/"):  # the console needs only the cookie
         return RedirectResponse(attempt.target, 302)

@@ -6,9 +6,10 @@ from typing import Annotated, Any
 from fastapi import Form, Request
 from pydantic import BaseModel, Field
 
-from nanny_ops.control.accounts import sessions, tickets, tokens, users
+from nanny_ops.control.accounts import second_factor, sessions, tickets, tokens, users
 from nanny_ops.control.accounts.keyring import SESSION_IDLE
-from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.accounts.second_factor import Method, Pending
+from nanny_ops.control.accounts.store import second_factor_store, user_store
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import count_request
 from nanny_ops.control.http.limit import add_quota_headers, admit
@@ -17,7 +18,6 @@ from nanny_ops.control.http.state import (
     AsPerson,
     AsSession,
     Control,
-    Peer,
     peer_of,
     reader,
     session,
@@ -26,17 +26,30 @@ from nanny_ops.control.http.state import (
     token_of,
 )
 from nanny_ops.control.support.limit import LOGIN
+from nanny_ops.errors import NannyError
 from nanny_ops.protocol.metrics import Accepted
 from nanny_ops.protocol.user import CurrentUser, LoginAnswer, SessionTokens
 
 router = Router(prefix="/api", tags=["people"])
 
 
-class Credentials(BaseModel):
-    """The credentials of a user."""
+REFUSALS: dict[int | str, dict[str, Any]] = {
+    401: {"description": "Wrong e-mail, password or code; or a code is needed, or a second factor must be set up"},
+    429: {"description": "Too many attempts"},
+}
+
+
+class Password(BaseModel):
+    """The address and the password of a user."""
 
     email: str = Field(min_length=3, max_length=255, examples=["admin@example.com"])
     password: str = Field(min_length=1, max_length=1024, examples=["a long pass phrase"])
+
+
+class Credentials(Password):
+    """The credentials of a user; with a second factor also the code of the authenticator app, or a recovery code."""
+
+    code: str = Field("", max_length=64)
 
 
 class SessionRenewal(BaseModel):
@@ -52,34 +65,27 @@ class Ticket(BaseModel):
     expires_in: int
 
 
-@router.post(
-    "/auth/login",
-    response_model=LoginAnswer,
-    responses={401: {"description": "Wrong e-mail or password"}, 429: {"description": "Too many attempts"}},
-)
-async def login(request: Request, credentials: Credentials, control: Control, peer: Peer) -> dict[str, Any]:
-    """Sign in with e-mail and password; five attempts a minute per address and per account."""
-    began = control.clock()
-    user = await _authenticate(request, control, peer, credentials.email, credentials.password)
-    return {**_session(control, user, began), "user": {"id": user.id, "email": user.email, "name": user.name}}
+@router.post("/auth/login", response_model=LoginAnswer, responses=REFUSALS)
+async def login(request: Request, credentials: Credentials, control: Control) -> dict[str, Any]:
+    """Sign in with e-mail, password and, for a second factor, a code; five tries a minute per address and account."""
+    pending = await check_password(request, credentials.email, credentials.password)
+    await check_code(request, pending, credentials.code)
+    user = {"id": pending.user_id, "email": pending.email, "name": pending.name}
+    return {**sessions.begin(control.sessions.keyring, pending.user_id, pending.at), "user": user}
 
 
-@router.post(
-    "/auth/token",
-    response_model=SessionTokens,
-    responses={401: {"description": "Wrong e-mail or password"}, 429: {"description": "Too many attempts"}},
-)
+@router.post("/auth/token", response_model=SessionTokens, responses=REFUSALS)
 async def login_by_form(
     request: Request,
     username: Annotated[str, Form(max_length=255)],
     password: Annotated[str, Form(max_length=1024)],
     control: Control,
-    peer: Peer,
+    code: Annotated[str, Form(max_length=64)] = "",
 ) -> dict[str, Any]:
     """Sign in by the password flow of OAuth 2.0; ``username`` is the e-mail address."""
-    began = control.clock()
-    user = await _authenticate(request, control, peer, username, password)
-    return _session(control, user, began)
+    pending = await check_password(request, username, password)
+    await check_code(request, pending, code)
+    return sessions.begin(control.sessions.keyring, pending.user_id, pending.at)
 
 
 @router.post(
@@ -104,7 +110,15 @@ async def get_current_user(request: Request, person: AsPerson, control: Control)
     teams = [
         {"id": team, "name": person.team_names.get(team, team), "role": role} for team, role in person.roles.items()
     ]
-    return {**users.to_response(user), "roles": dict(person.roles), "teams": teams, "is_admin": person.is_admin}
+    factor = await control.database.read(lambda tx: second_factor_store.get(tx, person.id))
+    return {
+        **users.to_response(user),
+        "roles": dict(person.roles),
+        "teams": teams,
+        "is_admin": person.is_admin,
+        "second_factor": factor is not None,
+        "recovery_codes_left": len(factor.recovery_hashes) if factor else 0,
+    }
 
 
 @router.post("/auth/logout", response_model=Accepted)
@@ -130,13 +144,31 @@ async def create_ticket(request: Request, control: Control) -> Ticket:
     return Ticket(ticket=ticket, expires_in=tickets.LIFETIME)
 
 
-async def sign_in_browser(request: Request, email: str, password: str) -> None:
-    """Check a password and add the session cookie to the response. Raises LoginFailed, RateLimited, Forbidden."""
-    browser.check_origin(request)
+async def check_password(request: Request, email: str, password: str) -> Pending:
+    """Do the first step of every sign-in with a password. Raises LoginFailed, RateLimited."""
     control = state_of(request)
+    admit(request.scope, control.limits.hit(LOGIN, "login-address", peer_of(request)))
+    admit(request.scope, control.limits.hit(LOGIN, "login-account", email.lower()))
+    set_caller(request, None)
     began = control.clock()
-    user = await _authenticate(request, control, peer_of(request), email.strip(), password)
-    set_session_cookie(request, user.id, began)
+    user = await users.authenticate(control.database, email, password, began)
+    return Pending(user.id, user.email, user.name, began)
+
+
+async def check_code(request: Request, pending: Pending, code: str) -> Method | None:
+    """Do the second step, without which no session begins; return what proved the second factor, if there is one.
+
+    Raises CodeRequired, CodeRefused, SecondFactorMissing, RateLimited, TokenExpired.
+    """
+    control = state_of(request)
+    required = control.settings.second_factor == "required"
+    set_caller(request, None)
+    result = await control.database.write(
+        lambda tx: second_factor.sign_in(tx, pending, code, control.clock(), required=required)
+    )
+    if isinstance(result, NannyError):
+        raise result
+    return result
 
 
 async def sign_out_browser(request: Request) -> None:
@@ -149,15 +181,3 @@ def set_session_cookie(request: Request, user_id: str, began: datetime, session_
     seconds = int(SESSION_IDLE.total_seconds())
     token = state_of(request).sessions.keyring.access_token(user_id, "user", began, session_id, seconds)
     browser.set_cookie(request, browser.host_cookie(request), token, seconds)
-
-
-def _session(control: Control, user: user_store.User, began: datetime) -> dict[str, Any]:
-    """Return tokens issued at the start of the sign-in, so that a password change during the check ends the session."""
-    return sessions.begin(control.sessions.keyring, user.id, began)
-
-
-async def _authenticate(request: Request, control: Control, peer: str, email: str, password: str) -> user_store.User:
-    admit(request.scope, control.limits.hit(LOGIN, "login-address", peer))
-    admit(request.scope, control.limits.hit(LOGIN, "login-account", email.lower()))
-    set_caller(request, None)
-    return await users.authenticate(control.database, email, password, control.clock())

@@ -5,7 +5,7 @@ from typing import Annotated
 from fastapi import Form, Response
 
 from nanny_ops.control.accounts.api import account as account_api
-from nanny_ops.control.accounts.api.user import set_session_cookie
+from nanny_ops.control.accounts.api.user import get_current_user, set_session_cookie
 from nanny_ops.control.accounts.users import MIN_PASSWORD_LENGTH, ROLES
 from nanny_ops.control.admin import left_behind
 from nanny_ops.control.admin.api import team as team_api
@@ -106,7 +106,9 @@ async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
 @directory.page("Your account", "administration#teams-and-roles", also="profile")
 async def show_own_account(visit: AsVisit, *, changed: bool = False) -> Response:
     """Show the person's own account."""
-    return visit.render("account_own.html", changed=changed, **CHOICES)
+    settings, me = visit.control.settings, await get_current_user(visit.request, visit.person, visit.control)
+    sign_in = {"required": settings.second_factor == "required", "has_provider": bool(settings.oidc_client_id)}
+    return visit.render("account_own.html", changed=changed, me=me, **sign_in, **CHOICES)
 
 
 def _hint(left: list[LeftBehind]) -> str:

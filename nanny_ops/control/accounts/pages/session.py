@@ -6,11 +6,14 @@ from typing import Annotated, Literal
 from fastapi import Form, Query, Request, Response
 from fastapi.responses import RedirectResponse
 
-from nanny_ops.control.accounts.api.user import sign_in_browser, sign_out_browser
+from nanny_ops.control.accounts.api import second_factor as second_factor_api
+from nanny_ops.control.accounts.api.user import check_code, check_password, set_session_cookie, sign_out_browser
+from nanny_ops.control.accounts.pages.second_factor import ask_for_code
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import TEAM_COOKIE, AsVisit, make_router
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.state import state_of
+from nanny_ops.errors import CodeRequired, SecondFactorMissing
 
 router = make_router(public=True)
 YEAR = 365 * 86_400
@@ -38,9 +41,17 @@ async def sign_in(
     password: Annotated[str, Form(max_length=1024)],
     target: Annotated[str, Form(alias="next")] = "",
 ) -> Response:
-    """Check a password and go to the page that was asked for."""
-    await sign_in_browser(request, email, password)
-    return RedirectResponse(browser.local_path(target), HTTPStatus.SEE_OTHER)
+    """Check a password and go to the page that was asked for, or first to that of the second factor."""
+    browser.check_origin(request)
+    pending, target = await check_password(request, email.strip(), password), browser.local_path(target)
+    try:
+        await check_code(request, pending, "")
+    except CodeRequired:
+        return ask_for_code(request, pending, target)
+    except SecondFactorMissing:
+        return ask_for_code(request, await second_factor_api.with_new_key(state_of(request), pending), target)
+    set_session_cookie(request, pending.user_id, pending.at)
+    return RedirectResponse(target, HTTPStatus.SEE_OTHER)
 
 
 @router.post("/sign-out")

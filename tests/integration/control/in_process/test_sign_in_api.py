@@ -13,6 +13,7 @@ from pydantic import SecretStr
 
 from nanny_ops.control.accounts import identity as account_identity
 from nanny_ops.control.accounts import oidc
+from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.clock import now
 from tests.fakes.identity_provider import CLIENT_ID, CLIENT_SECRET, serve_provider
@@ -212,3 +213,12 @@ def test_a_private_ca_is_named_and_can_be_trusted(plane: ServedApp, tmp_path: Pa
             assert f"oidc_ca_file {problem}" in shown(plane, "/api/auth/login")
         plane.configure(oidc_ca_file=tmp_path / "ca")
         assert plane.http.get("/api/auth/login").headers["location"].startswith(f"{url}/authorize?")
+
+
+def test_the_second_factor_of_single_sign_on_is_the_provider_s(plane: ServedApp, provider: httpx.Client) -> None:
+    user = plane.account()
+    plane.control.database.write_now(lambda tx: user_store.change(tx, user.id, password_hash="a hash"))
+    plane.configure(second_factor="required")
+    assert plane.http.get("/api/auth/me", headers=user.headers).status_code == 401
+    assert plane.http.get(authorize(plane, provider, user.email, "/console")).headers["location"] == "/console"
+    assert plane.http.get("/api/auth/me").json()["id"] == user.id

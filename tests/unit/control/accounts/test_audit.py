@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.accounts import audit, tokens, users
+from nanny_ops.control.accounts import audit, second_factor, tokens, users
 from nanny_ops.control.accounts.keyring import Claims, Keyring
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.sessions import as_person
@@ -142,7 +142,8 @@ def test_investigations_too(database: Database, now: datetime) -> None:
 async def test_signing_in_and_out(database: Database, now: datetime) -> None:
     hashed = users.hash_password(PASSWORD)
     user = await database.write(lambda tx: users.add(tx, "op@example.com", "operator", hashed, now))
-    await users.authenticate(database, "op@example.com", PASSWORD, now)
+    pending = second_factor.Pending(user.id, user.email, user.name, now)
+    await database.write(lambda tx: second_factor.sign_in(tx, pending, "", now, required=False))
     for email, password in (("op@example.com", "wrong"), ("typed-my-pass-phrase", PASSWORD)):
         with pytest.raises(LoginFailed):
             await users.authenticate(database, email, password, now)

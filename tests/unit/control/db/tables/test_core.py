@@ -17,6 +17,7 @@ def test_everything_but_people_and_tokens_belongs_to_a_team() -> None:
         "notification_deliveries",
         "notification_failures",
         "schedule_runs",
+        "second_factors",
         "window_calendars",
     }  # by what they are of
     assert without == {"teams", "users", "revoked_tokens", "audit_head", "identities", "runtime_settings", *of_keys}

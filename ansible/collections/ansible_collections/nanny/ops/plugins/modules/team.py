@@ -12,7 +12,7 @@ short_description: Manage teams and their members
 version_added: 0.2.0
 description:
   - Only a signed-in admin of the installation can create, rename and remove teams. Use the C(access_token) from C(POST
-    /api/auth/login), which is valid for an hour.
+    /api/auth/login), which is valid for an hour. For an account with a second factor that request also needs C(code).
   - An API token is valid in one team. With the scope V(admin) it can manage that team's members.
 author:
   - The authors of nanny-ops (@nanny-ops)

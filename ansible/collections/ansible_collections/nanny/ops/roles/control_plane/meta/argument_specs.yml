@@ -223,6 +223,10 @@ argument_specs:
           authorized_javascript_origins:
             description: "Origins of other sites whose pages may call the API, separated by commas."
             type: str
+          second_factor:
+            description: "With required, whoever signs in with a password must set up an authenticator app."
+            type: str
+            choices: ["optional", "required"]
           oidc_issuer:
             description: "Issuer URL of the OpenID Connect provider."
             type: str
