@@ -5,14 +5,17 @@ from fastapi.routing import iter_route_contexts
 
 from nanny_ops.control.accounts.api import account as account_api
 from nanny_ops.control.accounts.api import audit as audit_api
+from nanny_ops.control.accounts.api import second_factor as second_factor_api
 from nanny_ops.control.accounts.api import sign_in as sign_in_api
 from nanny_ops.control.accounts.api import token as token_api
 from nanny_ops.control.accounts.api import user as user_api
 from nanny_ops.control.accounts.pages import account as account_pages
 from nanny_ops.control.accounts.pages import audit as audit_pages
+from nanny_ops.control.accounts.pages import second_factor as second_factor_pages
 from nanny_ops.control.accounts.pages import session as session_pages
 from nanny_ops.control.accounts.pages import token as token_pages
 from nanny_ops.control.activity.api import event as event_api
+from nanny_ops.control.activity.api import overview as overview_api
 from nanny_ops.control.activity.api import watch as watch_api
 from nanny_ops.control.activity.pages import event as event_pages
 from nanny_ops.control.activity.pages import overview as overview_pages
@@ -106,6 +109,7 @@ ROUTERS = (
     config_api.router,
     start_page.router,
     user_api.router,
+    second_factor_api.router,
     sign_in_api.router,
     sign_in_api.navigated,
     account_api.router,
@@ -143,6 +147,7 @@ ROUTERS = (
     thread_api.router,
     chat_api.router,
     event_api.router,
+    overview_api.router,
     fleet_api.router,
     tool_api.router,
     mcp_api.router,
@@ -162,6 +167,7 @@ ROUTERS = (
     account_pages.router,
     audit_pages.router,
     session_pages.router,
+    second_factor_pages.router,
     token_pages.router,
     event_pages.router,
     overview_pages.router,
