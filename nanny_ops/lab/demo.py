@@ -180,7 +180,8 @@ def _add_containers(lab: Lab, image: "Future[Path] | None") -> None:
 
 def _control_plane(home: Path, programs: Path, children: Children, port: int, settings: Mapping[str, str]) -> Stage:
     password = secrets.token_urlsafe(12)
-    environ = {**_clean(), **settings, "NANNY_DATA_DIR": str(home / "control")}
+    # The tour checks the guests itself, and the hosts are this machine.
+    environ = {**_clean(), "NANNY_SURVEY_HOURS": "0", **settings, "NANNY_DATA_DIR": str(home / "control")}
     secret = home / "password"
     secret.write_text(password + "\n")
     add = [str(programs / "nanny-ops"), "user", "add", "--email", EMAIL, "--role", "admin", "--password-stdin"]

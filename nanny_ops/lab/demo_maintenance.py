@@ -50,7 +50,7 @@ def running(http: httpx.Client, home: Path, seconds: float = STEP_SECONDS) -> It
     """Run the cluster and its agents for the control plane of an admin's client. Raises MachineError."""
     with Lab(PLAN, home, refusal_delay=0) as lab, ThreadPoolExecutor(1, "agents") as pool:
         lab.cluster.ceph, lab.cluster.storages["local"].shared = Ceph(), True
-        lab.access.grants.append(Grant("/", lab.token_id.partition("!")[0], "PVEVMAdmin"))
+        lab.access.grants.append(Grant("/", lab.token_id.partition("!")[0], "Administrator"))
         nodes = [SimulatedNode(lab, node, seconds) for node in lab.nodes]
         agents, stop = [(node, _enrol(http, node, home)) for node in nodes], Event()
         serving = pool.submit(asyncio.run, _serve(agents, stop))

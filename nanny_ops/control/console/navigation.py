@@ -30,7 +30,7 @@ ENTRIES = (
     Entry("Fleet", "Nodes", "/console/nodes", "node"),
     Entry("Fleet", "Updates", "/console/updates", "download"),
     Entry("Fleet", "Storage", "/console/storage", "storage"),
-    Entry("Fleet", "Agents", "/console/agents", "agent", related=("/device",)),
+    Entry("Fleet", "Agents", "/console/agents", "agent", related=("/device", "/console/join")),
     Entry("Fleet", "Events", "/console/events", "event"),
     Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches", "/console/maintenances")),
     Entry("Work", "Schedules", "/console/schedules", "calendar", related=("/console/new-schedule",)),

@@ -21,7 +21,15 @@ SIGN_IN = frozenset(
         "/api/auth/second-factor/key",
     }
 )
-PUBLIC = frozenset({"/health", "/health/ready", "/metrics", "/api/health", "/api/config", "/api/auth/config"}) | SIGN_IN
+PUBLIC = SIGN_IN | {
+    "/health",
+    "/health/ready",
+    "/metrics",
+    "/api/health",
+    "/api/config",
+    "/api/auth/config",
+    "/api/join/script",
+}
 #: Paths where a token is optional.
 OPTIONAL = frozenset({("get", "/api/realtime"), ("post", "/api/agent"), ("get", "/health/dependencies")})
 INSTANT = "2026-01-31T02:00:00.000Z"

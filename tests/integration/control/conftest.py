@@ -80,6 +80,7 @@ class Server:
         """Start and wait until it is ready."""
         env = {key: value for key, value in os.environ.items() if not key.startswith("NANNY_")}
         env["NANNY_INVESTIGATION_AFTER_PATCH"] = "off"  # a real agent would check this machine's network
+        env["NANNY_SURVEY_HOURS"] = "0"  # a real agent would fetch this machine's package lists
         env |= {"NANNY_DATA_DIR": str(self.data_dir), "NANNY_RATE_LIMITS": "off", **self.env}
         began = self.log_file.stat().st_size if self.log_file.exists() else 0
         argv = ["nanny-ops", "serve", "--port", str(self.port)]

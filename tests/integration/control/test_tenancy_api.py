@@ -39,6 +39,7 @@ STREAM = "/api/realtime"
 EVENTS = "/api/proxmox/events/stream"
 #: Hold no team's things.
 OPEN = {"/health", "/health/ready", "/metrics", "/api/auth", "/api/auth/device", STREAM, EVENTS}
+OPEN |= {"/api/join/script", "/api/join/package"}
 #: Take no id: a chat's name is private to each person, so that any name is valid, and tools are the same for all.
 WITHOUT_ID = {"/api/events/{chat_id}", "/api/sessions/{session_id}", "/api/tools/{name}", "/api/tools/{name}/proposals"}
 #: Ids that are no secret, or numbers that any answer may contain.

@@ -155,3 +155,16 @@ def test_a_policy_in_another_encoding_is_refused(tmp_path: Path) -> None:
     file.write_bytes("targets = [101]\n# für Jörg\n".encode("cp1252"))
     with pytest.raises(SettingsError, match=r"policy.toml cannot be read: line 2 is not UTF-8; save the file as UTF-8"):
         load(str(file))
+
+
+def test_a_read_only_target_gets_dry_runs_and_investigations(tmp_path: Path) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text('operations = ["patch", "reboot", "investigation"]\nread_only = ["Host", 102]\n')
+    rules = load(str(file))
+    assert report(rules, "").read_only == ["102", "host"]
+    for target in ("host", "102"):
+        assert rules.refuses(mode="dry-run", target=target, sha256=AB) == rules.refuses_command("df", target) == ""
+        assert rules.refuses_operation("investigation", target) == ""
+        assert f"changes of the target {target}" in rules.refuses(mode="apply", target=target, sha256=AB)
+        assert f"changes of the target {target}" in rules.refuses_operation("reboot", target)
+    assert rules.refuses(mode="apply", target="101", sha256=AB) == rules.refuses_operation("reboot", "101") == ""

@@ -14,6 +14,7 @@ from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
 from nanny_ops.protocol import units
 from nanny_ops.protocol.agent import Agent
+from nanny_ops.protocol.enrollment import LIMITED
 from nanny_ops.protocol.rollout import Rollout
 
 #: How many items of one kind are listed before a link leads to the others.
@@ -148,6 +149,12 @@ def _doubtful_work(fleet: Overview) -> Iterator[Item]:
 
 
 def _node_warnings(fleet: Overview) -> Iterator[Item]:
+    limited = [agent for agent in fleet.agents if agent.condition == LIMITED]
+    for agent in limited[:FIRST_FEW]:
+        first, title = agent.problems[0], f"The agent on {short(agent.hostname)} lacks access to Proxmox VE"
+        yield Item("warn", _url_of(agent), title, f"{first.text} {first.advice}")
+    yield from _more(limited, "warn", AGENTS, "agents that lack access")
+
     doubtful = [agent for agent in fleet.agents if agent.agent_id in fleet.policy_warnings]
     for agent in doubtful[:FIRST_FEW]:
         title = f"Check the policy of {short(agent.hostname)}"
@@ -178,12 +185,6 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         title = f"Quorum of cluster {short(cluster['cluster_name'])} is unknown"
         yield Item("unknown", NODES, title, "No agent reports it.", cluster["updated_at"])
     yield from _more(clusters, "unknown", NODES, "unknown clusters")
-
-    without_access = [agent for agent in fleet.agents if agent.proxmox_unread]
-    for agent in without_access[:FIRST_FEW]:
-        title = f"The agent on {short(agent.hostname)} cannot read all of Proxmox VE"
-        yield Item("unknown", _url_of(agent), title, agent.proxmox_unread[0].reason)
-    yield from _more(without_access, "unknown", AGENTS, "agents without access")
 
     if nodes := _with_status(fleet.nodes, "unknown"):
         yield Item("unknown", NODES, f"Status unknown for {plural(len(nodes), 'node')}")

@@ -1,0 +1,72 @@
+"""Users, roles and tokens, made by the lab's ``pveum``."""
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.cli.node.join import access, cluster, step
+from nanny_ops.cli.node.join.access import READER, WORKER, Present
+from nanny_ops.errors import MachineError
+from nanny_ops.lab.fleet import LabPlan
+from nanny_ops.lab.lab import Lab
+from nanny_ops.machine.proxmox.pvesh import Pvesh
+
+pytestmark = pytest.mark.process
+NOTHING = Present({}, {}, set())
+
+
+@pytest.fixture
+def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
+    with Lab(LabPlan(nodes=2, guests=2, real=0, version="9.2"), tmp_path / "lab") as made:
+        monkeypatch.setenv("PATH", f"{made.nodes[0].bin_dir}:{os.environ['PATH']}")
+        yield made
+
+
+def plan(release: str, folder: Path) -> list[step.Step]:
+    present = access.read_present(Pvesh())
+    tokens = (access.plan_token(present, user, "pve1", folder / user, lambda _: False) for user in (READER, WORKER))
+    return [*access.plan_users(present, release, details=True), *(one for steps in tokens for one in steps)]
+
+
+def test_they_are_made_once_and_removed_again(lab: Lab, tmp_path: Path) -> None:
+    before, found = (set(lab.access.users), set(lab.access.custom), list(lab.access.grants)), cluster.read(Pvesh())
+    assert (found.node, found.quorate, [member.name for member in found.others]) == ("pve1", True, ["pve2"])
+    with pytest.raises(MachineError, match=r"(?s)invalid privilege 'VM.Monitor'.*first step. Go on"):
+        step.make(plan("8.4", tmp_path), "Go on.")
+    step.make(plan(found.release, tmp_path), "")
+    assert plan(found.release, tmp_path) == []
+    reader, worker = (f"{user}!node-pve1" for user in (READER, WORKER))
+    assert (tmp_path / WORKER).read_text() == f"{worker}={lab.access.tokens[worker].secret}\n"
+    assert {"Sys.Audit", "Sys.Modify"} <= lab.access.privileges(reader, "/nodes/pve2")
+    assert "Sys.Modify" not in lab.access.privileges(reader, "/access")
+    assert lab.access.privileges(worker, "/vms/101") - lab.access.privileges(reader, "/vms/101") == {
+        *("VM.Snapshot", "VM.PowerMgmt", "VM.GuestAgent.Unrestricted")
+    }
+    step.make(list(access.plan_removal(access.read_present(Pvesh()), "pve1")), "")
+    assert (set(lab.access.users), set(lab.access.custom), lab.access.grants) == before
+
+
+def test_release_8_has_one_privilege_for_guest_agents() -> None:
+    texts = " ".join(one.text for one in access.plan_users(NOTHING, "8.4.21", details=True))
+    assert (texts.count("VM.Monitor"), "VM.GuestAgent" in texts) == (2, False)
+
+
+def test_without_details_the_reader_is_only_an_auditor() -> None:
+    grants = [one.text for one in access.plan_users(NOTHING, "9.2", details=False) if f"Give {READER}" in one.text]
+    assert grants == [f"Give {READER} PVEAuditor on /"]
+
+
+def test_what_another_node_or_user_needs_is_not_removed() -> None:
+    users = {READER: {"tokens": {"node-pve1": {}, "node-pve2": {}}}, WORKER: {"tokens": {"node-pve1": {}}}}
+    present = Present({role.name: set() for role in access.ROLES}, users, {("/vms", "ada@pve", "NannyOpsJob")})
+    assert [one.text.removeprefix("Delete the ") for one in access.plan_removal(present, "pve1")] == [
+        *(f"API token {READER}!node-pve1", f"API token {WORKER}!node-pve1", f"user {WORKER}")
+    ]
+
+
+def test_a_token_of_the_owner_is_named_without_its_secret(tmp_path: Path) -> None:
+    (tmp_path / "token").write_text("nanny@pve!agent=s3cret\n")
+    (one,) = access.plan_token(NOTHING, READER, "1", tmp_path / "token", lambda _: False)
+    assert ("nanny@pve!agent is no longer used" in one.text, "s3cret" in one.text) == (True, False)
