@@ -156,6 +156,8 @@ PCT = Grammar(
         "delsnapshot": Form(("vmid", "snapname"), open_options=True),
         "rollback": Form(("vmid", "snapname"), open_options=True),
         "migrate": Form(("vmid", "target"), open_options=True),
+        "create": Form(("vmid", "ostemplate"), open_options=True),
+        "destroy": Form(open_options=True),
     },
 )
 QM = Grammar(

@@ -21,7 +21,10 @@ CALLS = {
     "set": ("PUT", "/config"),
     "config": ("GET", "/config"),
     "migrate": ("POST", "/migrate"),
+    "destroy": ("DELETE", ""),
 }
+#: Parameters that the programs take as arguments, not as options.
+_ARGUMENTS = frozenset({"node", "vmid", "snapname", "target", "ostemplate"})
 #: Characters of a snapshot's name with its place in the tree, and of its time.
 _NAME_WIDTH, _TIME_WIDTH = 30, 23
 
@@ -34,9 +37,9 @@ def schema_lookup(release: str, kind: str) -> OptionLookup:
         from nanny_ops.lab.pve.schema.parameter import specification
         from nanny_ops.lab.pve.schema.table import table
 
-        method, path = CALLS[command]
-        described = table(release).calls[f"{method} /nodes/{{node}}/{kind}/{{vmid}}{path}"]
-        spec = None if name in {"node", "vmid", "snapname", "target"} else specification(described.parameters, name)
+        method, path = ("POST", "") if command == "create" else (CALLS[command][0], f"/{{vmid}}{CALLS[command][1]}")
+        described = table(release).calls[f"{method} /nodes/{{node}}/{kind}{path}"]
+        spec = None if name in _ARGUMENTS else specification(described.parameters, name)
         return None if spec is None else spec.get("type") == "boolean"
 
     return lookup
@@ -60,14 +63,17 @@ def perform(grammar: Grammar, client: LabClient, kind: str, call: Call) -> None:
 
 
 def _change(grammar: Grammar, client: LabClient, path: str, call: Call) -> None:
-    method, below = CALLS[call.command]
     parameters = dict(call.options)
     if call.command in {"snapshot", "migrate"}:
         parameters["snapname" if call.command == "snapshot" else "target"] = call.words[1]
     try:
         if call.command == "rollback":
             output = _rollback(client, path, call)
+        elif call.command == "create":
+            arguments = {"vmid": call.words[0], "ostemplate": call.words[1]}
+            output = client.run_task("POST", path.rpartition("/")[0], parameters | arguments)
         else:
+            method, below = CALLS[call.command]
             output = client.run_task(method, path + below.format(snapname=call.words[-1]), parameters)
     except ApiError as error:
         if error.errors:

@@ -46,6 +46,7 @@ PROGRAMS: dict[str, tuple[str, tuple[str, ...]]] = {
     "pvesh": ("pvesh", ()),
     "ha-manager": ("ha_command", ()),
     "pveum": ("pveum", ()),
+    "pveam": ("pveam", ()),
     "pvecm": ("pvecm", ("pvecm",)),
     "pveversion": ("pvecm", ("pveversion",)),
 }

@@ -3,6 +3,7 @@
 from nanny_ops.lab.pve.api import Handler, Route
 from nanny_ops.lab.pve.endpoint import (
     access,
+    appliance,
     apt,
     availability,
     backup,
@@ -38,6 +39,7 @@ from nanny_ops.lab.pve.endpoint import (
 #: One module per family; each has its own tuple, so that a family is read in one place.
 FAMILIES: tuple[tuple[Route, ...], ...] = (
     access.ROUTES,
+    appliance.ROUTES,
     apt.ROUTES,
     availability.ROUTES,
     backup.ROUTES,

@@ -10,6 +10,7 @@ from nanny_ops.lab.power import LabPower
 from nanny_ops.lab.pve.state.guest import Guest, Reading
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.run import ProcessResult
+from tests.support.machines import system_container
 
 #: Where a machine has the lab's code, the image of its containers, and what the lab keeps there.
 CODE, GUEST_IMAGE, PLACE = "/srv/code", "/srv/guest", Path("/var/lib/lab")
@@ -93,6 +94,15 @@ class MachinePower(LabPower):
     def container(self, vmid: int) -> MachineContainer:
         """Return a real container."""
         return MachineContainer(f"{self.prefix}-{vmid}", PLACE / "lxc", self.machines[self.where(vmid)])
+
+    def create(self, guest: Guest) -> None:
+        """Create an unprivileged container as a real one, on a node that has a template; anything else is simulated."""
+        machine = self.machines[guest.node]
+        if guest.conf.get("unprivileged") and system_container.TEMPLATE in machine.binds.values():
+            guest.real = True
+            system_container.create(machine, str(PLACE / "lxc" / self.container(guest.vmid).name), guest)
+        else:
+            super().create(guest)
 
     def read(self, guest: Guest) -> Reading:
         """Return a guest's state; on a node that is off its last state, as Proxmox VE does."""

@@ -60,6 +60,8 @@ class TestbedPlan(msgspec.Struct, frozen=True):
     control_plane: bool = True
     address: str = ""
     proxmox: str = ""
+    #: The least number of real containers in that cluster.
+    containers: int = 0
 
     @property
     def nodes(self) -> list[str]:
@@ -69,8 +71,8 @@ class TestbedPlan(msgspec.Struct, frozen=True):
     @property
     def cluster(self) -> LabPlan:
         """Return the plan of the cluster: a real container on each node, and half as many simulated VMs."""
-        number = len(self.nodes)
-        return LabPlan(nodes=number, guests=number * 3 // 2, real=number, version=self.proxmox)
+        number = max(len(self.nodes), self.containers)
+        return LabPlan(nodes=len(self.nodes), guests=number * 3 // 2, real=number, version=self.proxmox)
 
 
 def read(text: bytes) -> TestbedPlan:

@@ -32,6 +32,8 @@ def create(api: Api, call: Call) -> Any:
     rootfs = call.text("rootfs", f"{call.text('storage', 'local')}:4")
     storage, _, size = rootfs.split(",")[0].partition(":")
     _need_storage(api, storage)
+    if "rootdir" not in api.cluster.storages[storage].content:
+        raise call.parameter_error(storage=f"storage '{storage}' does not support container directories")
     pool = _pool(api, call)
     disk = f"{storage}:{call.vmid}/vm-{call.vmid}-disk-0.raw,size={size or 4}G"
     given = {name: setting.typed("lxc", name, call.text(name)) for name in call.given if name not in _ABOUT}

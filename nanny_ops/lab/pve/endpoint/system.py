@@ -135,7 +135,6 @@ ROUTES = (
     Route("GET", f"{_NODE}/subscription", subscription),
     Route("GET", f"{_NODE}/hardware/pci", pci),
     Route("GET", f"{_NODE}/hardware/usb", nothing),
-    Route("GET", f"{_NODE}/aplinfo", nothing),
     Route("GET", f"{_NODE}/capabilities/qemu/cpu", processors),
     Route("GET", f"{_NODE}/capabilities/qemu/machines", machines),
     Route("GET", f"{_NODE}/report", report),

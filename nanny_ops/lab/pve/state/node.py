@@ -64,6 +64,9 @@ class Node:
     updates: tuple[Update, ...] | None = None
     #: The version of the newest machine types, such as ``9.2``, if its QEMU is newer than that of its release.
     qemu: str = ""
+    #: The files of the templates that its index lists, and whether their server can be reached.
+    appliances: tuple[str, ...] = ()
+    downloads: bool = True
     subscription: str = "notfound"
     timezone: str = "Etc/UTC"
     #: Daemons that do not run, such as ``pvedaemon`` and ``pveproxy``.
