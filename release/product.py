@@ -35,7 +35,7 @@ AGENT = Product(
         "product.sh": "wheelhouse/agent.sh",
         "agent.toml": "debian/agent.toml",
     },
-    without=("nanny_ops/control/", "nanny_ops/lab/", "docs/"),
+    without=("nanny_ops/control/", "nanny_ops/installer/", "nanny_ops/lab/", "docs/"),
 )
 #: Includes Ansible, to run playbooks.
 CONTROL_PLANE = Product(

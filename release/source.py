@@ -49,6 +49,8 @@ def built_at(environ: Mapping[str, str], root: Path = ROOT) -> int:
         if not re.fullmatch(r"[0-9]{1,11}", given):
             raise SettingsError("SOURCE_DATE_EPOCH must be a number of seconds.")
         return int(given)
+    if shutil.which("git") is None:  # as on a node of Proxmox VE
+        return SOME_TIME
     done = run(["git", "-C", str(root), "log", "-1", "--format=%ct"], timeout=_GIT_DEADLINE)
     text = done.stdout.decode().strip()
     return int(text) if done.exit_code == 0 and text.isdecimal() else SOME_TIME

@@ -37,10 +37,18 @@ def build(version: str, epoch: int, target: Path, machine: str, cache: Path = CA
     """Write the wheelhouse of a version into the directory ``target`` and return its file. Raises MachineError."""
     target.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="nanny-wheelhouse-") as scratch:
-        tree = Path(scratch)
-        lay_out(wheels_of(product, version, epoch, tree / "own", machine, cache), tree / "tree", product)
-        (tree / "tree" / MANIFEST).write_text(manifest(version, machine, tree / "tree", product))
-        return pack(tree / "tree", epoch, target / f"{product.name}-{version}.tar")
+        fill(version, epoch, Path(scratch), machine, cache, product)
+        return pack(Path(scratch), epoch, target / f"{product.name}-{version}.tar")
+
+
+def fill(version: str, epoch: int, tree: Path, machine: str, cache: Path, product: Product) -> None:
+    """Write a wheelhouse's files into a directory; the manifest also lists those that were there.
+
+    Raises MachineError.
+    """
+    with tempfile.TemporaryDirectory(prefix="nanny-wheel-") as scratch:
+        lay_out(wheels_of(product, version, epoch, Path(scratch) / "own", machine, cache), tree, product)
+    (tree / MANIFEST).write_text(manifest(version, machine, tree, product))
 
 
 def wheels_of(

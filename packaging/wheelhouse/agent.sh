@@ -12,6 +12,8 @@ stop_units() {
     systemctl disable --quiet --now nanny-agent.service nanny-agent-helper.socket nanny-agent-helper.service
 }
 
+install_rest() { :; }
+
 remove_rest() { rm -f /run/nanny-agent-helper.socket; }
 
 start_units() {

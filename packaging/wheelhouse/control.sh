@@ -14,7 +14,17 @@ stop_units() {
     systemctl stop nanny-ops-backup.service nanny-ops-certificate.service
 }
 
-remove_rest() { :; }
+# The archive of ./run release has the agent's package, which the control plane serves to nodes that join.
+packages=/usr/share/nanny-ops/packages
+
+install_rest() {
+    [ -d "$here/packages" ] || return 0
+    mkdir -p $packages
+    rm -f $packages/nanny-agent_*.deb
+    install -m 0644 "$here"/packages/*.deb $packages
+}
+
+remove_rest() { rm -rf "${packages%/*}"; }
 
 start_units() { systemctl try-restart nanny-ops.service; }
 

@@ -215,6 +215,7 @@ for command in $commands; do
         *) ln -sfn "${command%%:*}" "${command#*:}" ;;
     esac
 done
+install_rest
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload
     start_units

@@ -2,12 +2,14 @@
 
 import ast
 import re
+import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator
 
 import pytest
 
+from tests.support.processes import TIME_LIMIT
 from tests.support.tree import PACKAGE, ROOT, Module, module_at
 
 #: Import name of a distribution, where they differ.
@@ -59,6 +61,11 @@ def test_an_extra_brings_nothing_that_is_not_used(extra: str) -> None:
     by_name = {"psycopg", "uvloop", "httptools", "python_multipart", "uvicorn"}
     by_name |= {"tzdata", "websockets"}  # by zoneinfo and uvicorn
     assert offered(extra, deep=False) - used - by_name == set()
+
+
+def test_the_installer_needs_no_library() -> None:
+    asked = "import nanny_ops.installer.__main__"
+    subprocess.run([sys.executable, "-S", "-E", "-c", asked], cwd=ROOT, timeout=TIME_LIMIT, check=True)
 
 
 def files(extra: str) -> list[Module]:

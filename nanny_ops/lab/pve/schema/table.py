@@ -60,6 +60,8 @@ class Table:
     def find(self, method: str, path: str) -> Found | None:
         """Return the call of a method and a path without prefix, or None when there is none."""
         parts = _parts(path)
+        if parts[2:3] == ["storage"] and parts[4:5] == ["content"] and len(parts) > 6:
+            parts[5:] = ["/".join(parts[5:])]  # a volume's name has slashes
         described = _walk(self._root, parts, f" {method}")
         if described is None:
             return None

@@ -1,0 +1,147 @@
+"""Install the control plane in a container of the node on which the installer runs, and join the cluster."""
+
+from contextlib import nullcontext
+from dataclasses import replace
+
+from nanny_ops.errors import MachineError, SettingsError
+from nanny_ops.installer import bundle, container, control_plane, options
+from nanny_ops.installer.container import MEMORY, Plan
+from nanny_ops.installer.control_plane import PROGRAM, TLS, ControlPlane, Installed
+from nanny_ops.installer.host import LONG, Host
+from nanny_ops.installer.on_machine import ask_email
+from nanny_ops.installer.options import LEVELS, OF_CONTAINER, Options
+from nanny_ops.installer.proxmox import DISK, Network, Node
+from nanny_ops.installer.terminal import Terminal
+
+#: The identity of a registered agent, and what its node allows.
+IDENTITY, POLICY = "/var/lib/nannyagent/token.json", "/etc/nanny-ops/policy.toml"
+AGENT_SETTINGS, AGENT_CA = "/etc/nanny-ops/agent.toml", "/etc/nanny-ops/ca.pem"
+
+
+def install(host: Host, wanted: Options, terminal: Terminal) -> None:
+    """Create the container or upgrade in the one that exists, and join. Raises MachineError, SettingsError."""
+    node = Node(host)
+    node.demand_quorum()
+    vmid, planned = container.find(node), None
+    if vmid is None:
+        wanted, planned = _offer(node, wanted, terminal)
+        vmid = planned.vmid
+    else:
+        wanted = _resume(node, vmid, wanted, terminal)
+    plane = ControlPlane(host.inside(vmid))
+    with (
+        bundle.opened(wanted.source, terminal) as files,
+        container.created(node, planned, terminal) if planned else nullcontext(),
+    ):
+        # 'pct exec' and 'pct enter' do not search /usr/local/bin.
+        plane.host.must("ln", "-sfn", PROGRAM, "/usr/bin/nanny-ops")
+        installed = plane.install(files, wanted, terminal)
+    line = ""
+    try:
+        line = plane.join_line(installed.admin)
+        if not wanted.no_join and _belongs_elsewhere(host, plane, installed):
+            terminal.say("This node has joined another control plane, and stays there. The join line would move it.")
+        elif not wanted.no_join:
+            _join(node, line, wanted.allow, terminal)
+    finally:  # the password must be shown whatever becomes of the nodes
+        _show(installed, vmid, planned, line, terminal)
+
+
+def _offer(node: Node, wanted: Options, terminal: Terminal) -> tuple[Options, Plan]:
+    """Ask what the options leave open, show the plan, and have it confirmed."""
+    if not wanted.no_join and node.host.succeeds("test", "-e", IDENTITY):
+        raise SettingsError(
+            "This node has joined a control plane already; to upgrade that, run './run install' on its machine. For a "
+            "new one, run 'nanny-agent leave --cluster' first, or give --no-join."
+        )
+    planned = container.plan(node, wanted)
+    node.demand_free(planned.network)
+    terminal.say("This is a node of Proxmox VE, so the control plane gets a container (--here: the node itself).")
+    wanted = replace(wanted, advisories=wanted.advisories is not False)
+    if not wanted.email:
+        wanted = replace(wanted, email=ask_email(terminal, node.root_email()))
+    wanted = _with_level(wanted, terminal)
+    terminal.table(_described(node, planned, wanted))
+    if wanted.yes:
+        return wanted, planned
+    if not terminal.asks:
+        raise SettingsError("Give --yes to create this container. Nothing was changed.")
+
+    def network_of(answer: str) -> Network | None:
+        if answer.lower() in ("n", "no"):
+            return None
+        if answer.lower() in ("y", "yes"):
+            return planned.network
+        if not answer[0].isdecimal():
+            raise SettingsError("Answer yes, no, or an address such as 192.0.2.50/24.")
+        network = planned.network.with_address(answer, wanted.gateway)
+        node.demand_free(network)
+        return network
+
+    network = terminal.ask("Create it? Answer yes, no, or a fixed IP address for it", "yes", network_of, "--yes")
+    if network is None:
+        raise SettingsError("Nothing was changed. './run install --help' lists the options.")
+    return wanted, replace(planned, network=network)
+
+
+def _with_level(wanted: Options, terminal: Terminal) -> Options:
+    if wanted.allow or wanted.no_join:
+        return wanted
+    choices = ", ".join(f"{name} ({meaning})" for name, meaning in LEVELS.items())
+    return replace(wanted, allow=terminal.ask(f"What may nanny-ops do? {choices}", "guests", options.level, "--allow"))
+
+
+def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
+    joins = f"{', '.join(node.names)}: the agent, a policy to {LEVELS.get(wanted.allow)}, and two API tokens"
+    downloads = "downloaded from the internet every 6 hours (--no-advisories: never)"
+    return {
+        "Container": f"{planned.vmid} on {node.name}, unprivileged, up to {MEMORY} MiB, starts with the node",
+        "Disk": f"{DISK} GiB on {planned.storage}",
+        "Template": planned.template or f"Debian {node.debians[0]}, to be downloaded",
+        "Network": str(planned.network),
+        "Admin": wanted.email,
+        "Advisories": downloads if wanted.advisories else "not downloaded",
+        "Nodes": "none joins" if wanted.no_join else joins,
+    }
+
+
+def _resume(node: Node, vmid: int, wanted: Options, terminal: Terminal) -> Options:
+    """Start the container of an earlier installation, and ask what that has not got to."""
+    terminal.say(f"The control plane is in container {vmid}.")
+    if unused := wanted.given(*OF_CONTAINER):
+        terminal.say(f"Not used, since the container exists: {unused}. 'pct set {vmid}' changes it.")
+    container.start(node.host, vmid)
+    plane = ControlPlane(node.host.inside(vmid))
+    if not wanted.email and plane.needs_admin():
+        wanted = replace(wanted, email=ask_email(terminal, node.root_email()))
+    return wanted if node.host.succeeds("test", "-e", POLICY) else _with_level(wanted, terminal)
+
+
+def _belongs_elsewhere(host: Host, plane: ControlPlane, installed: Installed) -> bool:
+    """Return whether the node's agent is registered, but knows neither this control plane's address nor its CA."""
+    if not host.succeeds("test", "-e", IDENTITY) or f'"{installed.url}"' in host.read(AGENT_SETTINGS):
+        return False
+    return host.read(AGENT_CA).strip() != plane.host.read(f"{TLS}/ca.pem").strip()
+
+
+def _join(node: Node, line: str, allow: str, terminal: Terminal) -> None:
+    terminal.say(f"Joining {', '.join(node.names)}, and waiting for the first check for updates.")
+    flags = f"--yes --allow {allow}" if allow else "--yes"
+    # The line holds a token, so it is no argument.
+    done = node.host.run("sh", stdin=f"exec 2>&1; {line} {flags} </dev/null\n".encode(), timeout=LONG)
+    terminal.say(done.stdout.decode(errors="replace").rstrip())
+    if done.exit_code != 0:
+        raise MachineError(
+            "The control plane runs, but not every node has joined; the reason is above. Remove it and run "
+            f"'./run install{f' --allow {allow}' if allow else ''}' again."
+        )
+
+
+def _show(installed: Installed, vmid: int, planned: Plan | None, line: str, terminal: Terminal) -> None:
+    control_plane.show(installed, terminal, f"pct exec {vmid} -- nanny-ops")
+    if planned and planned.network.address is None:
+        terminal.say(
+            f"Reserve its address in your DHCP server: the agents connect to it. 'pct config {vmid}' has its MAC."
+        )
+    if line:
+        terminal.say(f"To join another node or cluster, run this as root there within an hour:\n\n{line}")

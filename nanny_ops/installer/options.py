@@ -1,0 +1,116 @@
+"""The options of ``./run install``, and the checks that they share with its questions."""
+
+import argparse
+import ipaddress
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TextIO
+
+from nanny_ops.errors import SettingsError
+
+#: What a node may allow, as the join line names it.
+LEVELS = {"report": "report only", "guests": "patch guests", "node": "also maintain the nodes"}
+#: Characters of the shortest password that the control plane accepts.
+SHORTEST_PASSWORD = 10
+#: The options that describe a new container.
+OF_CONTAINER = ("vmid", "storage", "template", "bridge", "vlan", "address", "gateway")
+_LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
+
+
+@dataclass(frozen=True)
+class Options:
+    """What the command line says; empty values and None are left to a question or a default."""
+
+    #: A clone of the repository, or an unpacked archive.
+    source: Path
+    yes: bool = False
+    email: str = ""
+    password: str = ""
+    name: str = ""
+    port: int = 0
+    advisories: bool | None = None
+    here: bool = False
+    allow: str = ""
+    no_join: bool = False
+    vmid: int = 0
+    storage: str = ""
+    template: str = ""
+    bridge: str = ""
+    vlan: int = 0
+    address: str = ""
+    gateway: str = ""
+
+    def given(self, *names: str) -> str:
+        """Return those of some options that were given, as they are typed."""
+        return ", ".join(f"--{name.replace('_', '-')}" for name in names if getattr(self, name))
+
+
+def parse(argv: Sequence[str], stdin: TextIO) -> Options:
+    """Read the command line, and the password if it is on ``stdin``. Raises SettingsError."""
+    values = vars(_parser().parse_args(argv))
+    if values.pop("password_stdin", False):
+        values["password"] = stdin.readline().rstrip("\r\n").removeprefix("\ufeff")
+        if len(values["password"]) < SHORTEST_PASSWORD:
+            raise SettingsError(f"The password is too short; use at least {SHORTEST_PASSWORD} characters.")
+    for name, low, high in (("port", 1024, 65535), ("vmid", 100, 999_999_999), ("vlan", 1, 4094)):
+        if not low <= values.get(name, low) <= high:
+            raise SettingsError(f"--{name} is a number from {low} to {high}.")
+    if values.get("allow") and values.get("no_join"):
+        raise SettingsError("--allow is for the nodes that join; leave it or --no-join out.")
+    return Options(**values)
+
+
+def email(text: str) -> str:
+    """Return an e-mail address as the control plane stores it. Raises SettingsError."""
+    if not (re.fullmatch(r"[^@\s]+@\S+", text) and text.isprintable() and len(text) <= 255):
+        raise SettingsError(f"'{text}' is not an e-mail address, such as you@example.com.")
+    return text.lower()
+
+
+def host_name(text: str) -> str:
+    """Return a host name or an IP address in its usual form. Raises SettingsError."""
+    try:
+        return str(ipaddress.ip_address(text.strip("[]")))
+    except ValueError:
+        name = text.lower().removesuffix(".")
+    if not re.fullmatch(rf"({_LABEL}\.)*{_LABEL}", name) or name.rpartition(".")[2].isdecimal():
+        raise SettingsError(f"'{text}' is neither a host name nor an IP address; leave out https:// and the port.")
+    return name
+
+
+def level(text: str) -> str:
+    """Return one of ``LEVELS``. Raises SettingsError."""
+    if text.lower() not in LEVELS:
+        raise SettingsError(f"'{text}' is none of {', '.join(LEVELS)}.")
+    return text.lower()
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="./run install",
+        description="Install and start the control plane, or upgrade it after a backup. On a node of Proxmox VE it "
+        "goes into a new container, and the cluster joins it.",
+        argument_default=argparse.SUPPRESS,
+    )
+    add = parser.add_argument
+    add("--source", type=Path, required=True, help=argparse.SUPPRESS)
+    add("--yes", "-y", action="store_true", help="Ask nothing, and take the defaults.")
+    add("--email", type=email, metavar="ADDRESS", help="E-mail address of the first admin.")
+    add("--password-stdin", action="store_true", help="Read that admin's password, instead of generating one.")
+    add("--name", type=host_name, help="Host name or IP address by which nodes and browsers reach it.")
+    add("--port", type=int, help="Its port; by default 8443.")
+    add("--advisories", action=argparse.BooleanOptionalAction, help="Download security advisories; by default yes.")
+    add = parser.add_argument_group("on a node of Proxmox VE").add_argument
+    add("--allow", type=level, metavar="|".join(LEVELS), help=f"What the nodes allow: {', '.join(LEVELS.values())}.")
+    add("--no-join", action="store_true", help="Only print the join line.")
+    add("--here", action="store_true", help="Install on the node itself, without a container.")
+    add("--vmid", type=int, help="Id of the container; by default the next free one.")
+    add("--storage", help="Storage of its disk; by default the roomiest one that has snapshots.")
+    add("--template", metavar="VOLUME", help="Its template, of Debian 12 or 13; by default the node's Debian.")
+    add("--bridge", help="Its bridge; by default that of the node's address.")
+    add("--vlan", type=int, metavar="TAG", help="Its VLAN; by default that of the node's address.")
+    add("--address", help="Its IPv4 address, such as 192.0.2.50/24; by default from DHCP.")
+    add("--gateway", help="The gateway for --address; by default the node's.")
+    return parser

@@ -1,0 +1,39 @@
+"""Read and change ``control.toml``; the owner's other settings and comments stay."""
+
+import json
+import re
+import tomllib
+from collections.abc import Mapping
+from typing import Any
+
+from nanny_ops.errors import SettingsError
+
+PATH = "/etc/nanny-ops/control.toml"
+
+
+def parse(text: str) -> dict[str, Any]:
+    """Return the settings in a text. Raises SettingsError."""
+    try:
+        return tomllib.loads(text.removeprefix("\ufeff"))
+    except tomllib.TOMLDecodeError as error:
+        raise SettingsError(f"{PATH} is not valid TOML: {error}. Correct it, and run this again.") from error
+
+
+def changed(text: str, changes: Mapping[str, str | int]) -> str:
+    """Return the text with some values set, each in the place of its line or commented example.
+
+    Raises SettingsError if the file is written so that a line cannot be replaced.
+    """
+    result = text.removeprefix("\ufeff")
+    for key, value in changes.items():
+        line = f"{key} = {json.dumps(value)}"
+        old = re.search(rf"(?m)^[ \t]*{key}[ \t]*=[^\r\n]*", result) or re.search(rf"(?m)^#{key} =[^\r\n]*", result)
+        before, after = (result[: old.start()], result[old.end() :]) if old else (result.rstrip("\n") + "\n", "\n")
+        result = before + line + after
+    try:
+        fits = tomllib.loads(result) == parse(text) | changes
+    except tomllib.TOMLDecodeError:
+        fits = False
+    if not fits:
+        raise SettingsError(f"{', '.join(changes)} cannot be set in {PATH}; edit the file yourself.")
+    return result
