@@ -64,6 +64,11 @@ def test_no_link_form_or_script_leaves_the_path(url: str, chromium: Browser) -> 
             asked += page.locator("a[href], form").evaluate_all(
                 "all => all.map(one => new URL(one.getAttribute('href') ?? one.getAttribute('action'), location).href)"
             )
+        page.goto(f"{url}/console/guests")
+        page.get_by_role("link", name="Manual").click()
+        page.wait_for_function("() => document.querySelector('.manual img')?.naturalWidth > 0")
+        page.locator(".manual").get_by_role("link", name="teams").click()
+        expect(page).to_have_url(f"{url}/console/manual/administration#teams-and-roles")
         page.goto(f"{url}/")
         expect(page).to_have_url(f"{url}/console")
         listed = context.request.get(f"{url}/api/users?limit=1")

@@ -104,6 +104,23 @@ def test_playbooks_that_ship_find_the_roles_that_ship(installed: Path, tmp_path:
     assert checked.stdout.count("playbook: ") == len(playbooks)
 
 
+def test_the_manual_is_installed_with_the_code(installed: Path, tmp_path: Path) -> None:
+    home, libraries = installed / "versions" / VERSION, {"PYTHONPATH": sysconfig.get_path("purelib")}
+    ask = (
+        "from nanny_ops.control.console.manual import files; print(files()['images/guest.webp'], files()['README.md'])"
+    )
+    asked = subprocess.run(
+        [home / "bin/python", "-P", "-c", ask],
+        capture_output=True,
+        text=True,
+        timeout=DEADLINE,
+        env=libraries,
+        cwd=tmp_path,
+        check=False,
+    )
+    assert asked.stdout.count(str(home)) == 2, asked.stderr
+
+
 def test_nobody_else_writes_the_collection_and_what_is_otherwise_is_named(unpacked: Path, installed: Path) -> None:
     collection = installed / "versions" / VERSION / PLACE
     modes = [path.stat().st_mode for path in (collection, *collection.rglob("*"))]
