@@ -28,7 +28,7 @@ from nanny_ops.control.db.tables.core import (
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.scripts import scripts
-from nanny_ops.protocol.clock import micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import SECOND, micros, stamp, stamp_optional
 from nanny_ops.protocol.feature import FEATURES
 from nanny_ops.protocol.inventory import InventoryReport
 from nanny_ops.protocol.patch import PatchRequest
@@ -40,7 +40,7 @@ ORDERS, EVENTS, AUDITED, READINGS = 100_000, 500_000, 200_000, 200_000
 PACKAGES = 40
 #: Rows of one statement.
 CHUNK = 5_000
-DAY = 86_400_000_000
+DAY = timedelta(days=1)
 REPORT: TypeAdapter[InventoryReport] = TypeAdapter(InventoryReport)
 
 
@@ -68,7 +68,7 @@ def fill(database: Database, now: datetime) -> None:
         for number, row in enumerate(enrolled)
         for target in ("host", *(f"{kind}:{vmid}" for vmid, kind in _guests(number % NODES)))
     ]
-    for table, rows in _rows(targets, micros(now)):
+    for table, rows in _rows(targets, now):
         while some := list(islice(rows, CHUNK)):
             database.write_now(lambda tx, table=table, some=some: tx.connection.execute(insert(table), some))
     database.write_now(lambda tx: _seal(tx, now))
@@ -76,10 +76,10 @@ def fill(database: Database, now: datetime) -> None:
 
 def _agent(cluster: int, node: int, heard: datetime) -> Agent:
     name = f"c{cluster}n{node}"
-    created = micros(heard - timedelta(days=90))
+    created = heard - timedelta(days=90)
     return Agent(
         f"agent-{name}", TEAM, name, "proxmox", "debian", "0.1.0", f"192.0.2.{node + 1}", "6.8.12-4-pve",
-        "linux", [f"192.0.2.{node + 1}"], "active", created, last_seen=micros(heard),
+        "linux", [f"192.0.2.{node + 1}"], "active", created, last_seen=heard,
         features=sorted(FEATURES),
     )  # fmt: skip
 
@@ -146,7 +146,7 @@ def _report(cluster: int, node: int, at: datetime) -> dict[str, Any]:
     return report
 
 
-def _rows(targets: Sequence[tuple[str, str, str]], now: int) -> Iterator[tuple[Table, Iterator[dict[str, Any]]]]:
+def _rows(targets: Sequence[tuple[str, str, str]], now: datetime) -> Iterator[tuple[Table, Iterator[dict[str, Any]]]]:
     """Yield tables with their rows; what others refer to comes first."""
     yield operations, (_order(number, *targets[number % len(targets)][::2], now) for number in range(ORDERS))
     yield (
@@ -190,8 +190,8 @@ def _rows(targets: Sequence[tuple[str, str, str]], now: int) -> Iterator[tuple[T
                 "scope": scope,
                 "target": f"host:{agent}" if target == "host" else target,
                 "team_id": TEAM,
-                "looked_at": now - number * 1_000_000,
-                "tried_at": now - number * 1_000_000,
+                "looked_at": now - number * SECOND,
+                "tried_at": now - number * SECOND,
                 "operation_id": f"patch-{number:06}",
                 "agent_id": agent,
                 "trouble": "",
@@ -205,11 +205,11 @@ def _rows(targets: Sequence[tuple[str, str, str]], now: int) -> Iterator[tuple[T
     yield audit, _audited(now)
 
 
-def _order(number: int, agent: str, target: str, now: int) -> dict[str, Any]:
+def _order(number: int, agent: str, target: str, now: datetime) -> dict[str, Any]:
     """Return an ended dry run: every target had one a day, the newest an hour ago."""
     request = PatchRequest(agent_id=agent, mode="dry-run")
     names = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
-    at = now - 3_600_000_000 - (ORDERS - number) * (30 * DAY // ORDERS)
+    at = now - timedelta(hours=1) - (ORDERS - number) * (30 * DAY // ORDERS)
     vmid = None if target == "host" else int(target.partition(":")[2])
     return {
         **dict.fromkeys(operations.c.keys()),
@@ -236,10 +236,10 @@ def _order(number: int, agent: str, target: str, now: int) -> dict[str, Any]:
     }
 
 
-def _event(number: int, target: tuple[str, str, str], now: int) -> dict[str, Any]:
+def _event(number: int, target: tuple[str, str, str], now: datetime) -> dict[str, Any]:
     """Return an event: four of five send an agent an order, the fifth reports an order's end."""
     agent, scope, name = target
-    at = now - 3_600_000_000 - (EVENTS - number) * (29 * DAY // EVENTS)
+    at = now - timedelta(hours=1) - (EVENTS - number) * (29 * DAY // EVENTS)
     row: dict[str, Any] = {"team_id": TEAM, "at": at, "object": None}
     if number % 5:
         record = {
@@ -253,22 +253,29 @@ def _event(number: int, target: tuple[str, str, str], now: int) -> dict[str, Any
         return {**row, "topic": "patch_operations", "subject": agent, "kind": "update", "payload": payload}
     about = f"node/{agent.partition('-')[2]}" if name == "host" else name.replace(":", "/")
     row["object"] = about
-    happened = {"kind": "patch.ended", "at": stamp_micros(at), "cluster": scope, "object": about, "id": "", "name": ""}
+    happened = {
+        "kind": "patch.ended",
+        "at": stamp_optional(at),
+        "cluster": scope,
+        "object": about,
+        "id": "",
+        "name": "",
+    }
     payload = {"action": "create", "record": {**happened, "detail": {"agent_id": agent, "outcome": "success"}}}
     return {**row, "topic": "fleet", "subject": f"fleet:{TEAM}", "kind": "patch.ended", "payload": payload}
 
 
-def _readings(known: set[str], now: int) -> Iterator[dict[str, Any]]:
+def _readings(known: set[str], now: datetime) -> Iterator[dict[str, Any]]:
     """Yield metrics: one a minute of each agent."""
     figures = {"cpu_usage": 1.0, "memory_used": 1, "memory_total": 2, "disk_usage": 1.0, "load_avg_1": 0.5}
     body = zlib.compress(b"{}")
     for number in range(READINGS // len(known)):
-        at = now - number * 60_000_000
+        at = now - timedelta(minutes=number)
         for agent in known:
             yield {"agent_id": agent, "at": at, "team_id": TEAM, **figures, "body": body, "received_at": at}
 
 
-def _audited(now: int) -> Iterator[dict[str, Any]]:
+def _audited(now: datetime) -> Iterator[dict[str, Any]]:
     """Yield a whole chain of the audit log."""
     prev, detail = audit_store.ZERO_HASH, json.dumps({"agent": "agent-c0n0", "mode": "dry-run", "target": "host"})
     for seq in count(1):
@@ -276,7 +283,7 @@ def _audited(now: int) -> Iterator[dict[str, Any]]:
             return
         who = ("system", "", "", "")
         about = ("patch.create", f"patch-{seq // 2:06}", TEAM, "", "")
-        row = audit_store.Row(seq, now - AUDITED + seq, *who, *about, detail, prev, "")
+        row = audit_store.Row(seq, micros(now) - AUDITED + seq, *who, *about, detail, prev, "")
         prev = audit_store.digest(row)
         yield {**vars(row), "hash": prev}
 

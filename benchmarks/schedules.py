@@ -62,7 +62,7 @@ def main() -> int:
 
 
 def _add_fleet(tx: Tx) -> None:
-    at = micros(NOW)
+    at = NOW
     for number in range(NODES):
         node, cluster = f"pve{number}", f"cluster{number // 10}"
         if number % 10 == 0:

@@ -32,7 +32,7 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, usa
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros, now, stamp
+from nanny_ops.protocol.clock import EPOCH, now, stamp
 from nanny_ops.protocol.feature import FEATURES
 from nanny_ops.protocol.inventory import InventoryReport
 from nanny_ops.protocol.supply import SupplyRequest
@@ -80,7 +80,7 @@ def report(node: int, at: datetime) -> dict[str, Any]:
 
 
 def fill(tx: Tx, at: datetime) -> None:
-    instant, rng = micros(at), random.Random(1)
+    instant, rng = at, random.Random(1)
     scale = {"cpu": 0.2, "cpus": 4}
     day = series.Series(
         [],
@@ -117,17 +117,17 @@ def fill(tx: Tx, at: datetime) -> None:
         usage_store.put_days(
             tx,
             [
-                usage_store.Day(scope, key, instant // rollup.DAY - ago, TEAM, *stored)
+                usage_store.Day(scope, key, rollup.day_number(instant) - ago, TEAM, *stored)
                 for key in keys
                 for ago in range(DAYS)
             ],
         )
     for table in (guests, nodes, storages):
-        tx.connection.execute(update(table).values(created_at=0))
+        tx.connection.execute(update(table).values(created_at=EPOCH))
     supply.add(tx, PERSON, SupplyRequest(name="any", type="node", pricing={"hourly_rate": 1, "currency": "EUR"}), at)
 
 
-def scan(tx: Tx, scope: str, agent: str, vmid: int, at: int) -> None:
+def scan(tx: Tx, scope: str, agent: str, vmid: int, at: datetime) -> None:
     """Store an earlier patch, and that every fourth package has an update, openssl among them."""
     target, key = f"lxc:{vmid}", f"patch-{vmid}"
     order_store.add(

@@ -28,7 +28,7 @@ from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import now
 
 log = structlog.get_logger()
 #: Seconds between two sweeps for expired operations, and for old rows.
@@ -127,7 +127,7 @@ async def _prune(ticker: Ticker) -> None:
 
 
 async def _mark_unreported(ticker: Ticker) -> None:
-    await ticker.database.write(lambda tx: inventory_store.mark_unreported(tx, micros(ticker.clock())))
+    await ticker.database.write(lambda tx: inventory_store.mark_unreported(tx, ticker.clock()))
 
 
 async def _drop_lapsed_approvals(ticker: Ticker) -> None:

@@ -8,6 +8,8 @@ from nanny_ops.errors import ValidationFailed
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 #: The smallest step between two times.
 TICK = timedelta.resolution
+SECOND = timedelta(seconds=1)
+_LAST_SECOND, _FAR_YEAR = 253_402_300_799, 9000
 
 
 def now() -> datetime:
@@ -32,6 +34,15 @@ def parse_stamp(text: str) -> datetime:
         return instant.replace(tzinfo=UTC) if instant.tzinfo is None else instant.astimezone(UTC)
     except (ValueError, OverflowError) as error:
         raise ValidationFailed(f"'{text}' is not an ISO 8601 instant such as 2026-01-31T02:00:00Z.") from error
+
+
+def parse_reported(text: str) -> datetime | None:
+    """Parse a time that a machine has reported; None if it is missing, invalid, or too far away to calculate with."""
+    try:
+        instant = parse_stamp(text)
+    except ValidationFailed:
+        return None
+    return instant if EPOCH.year <= instant.year < _FAR_YEAR else None
 
 
 def seconds_to_wait(after: str | None, sent: str | None = None) -> float | None:
@@ -66,6 +77,16 @@ def from_micros(value: int) -> datetime:
     return EPOCH + timedelta(microseconds=value)
 
 
-def stamp_micros(value: int | None) -> str | None:
-    """Format microseconds since 1970 as :func:`stamp` does; None stays None."""
-    return None if value is None else stamp(from_micros(value))
+def from_seconds(seconds: float) -> datetime:
+    """Convert seconds since 1970 to a time between then and the year 9999; a wrong clock may report any number."""
+    return EPOCH + timedelta(seconds=min(max(seconds, 0), _LAST_SECOND))
+
+
+def floor(instant: datetime, width: timedelta) -> datetime:
+    """Return the start of the hour, day or other period in which a time lies; periods are counted from 1970 in UTC."""
+    return EPOCH + (instant - EPOCH) // width * width
+
+
+def age_seconds(instant: datetime, now: datetime) -> int:
+    """Return the whole seconds since a time; 0 if it is in the future."""
+    return max(0, (now - instant) // SECOND)

@@ -27,7 +27,6 @@ from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.scripts import scripts
-from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.operation import GOOD, OPEN, Ack
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
@@ -88,7 +87,7 @@ class SimulatedFleet:
 
     def add_cluster(self, name: str, nodes: list[str], guests: dict[str, str]) -> None:
         """Add nodes, and containers with their tags, which go to the nodes in turn."""
-        at = micros(self.now)
+        at = self.now
 
         def write(tx: Tx) -> None:
             proxmox_store.put(
@@ -182,14 +181,14 @@ class SimulatedFleet:
         times = []
         rows = sorted(tx.connection.execute(_OPEN), key=lambda row: (row.created_at, row.target, row.agent_id))
         for row in rows:
-            times.append(from_micros(row.expires_at))
+            times.append(row.expires_at)
             if row.status != "running" and row.agent_id not in self.silent:
                 if self._ask_at.get(row.id, self.now) <= self.now:
                     self._ask(tx, StoredOrder(**row._mapping))
                 times += [self._ask_at[row.id]] if row.id in self._ask_at else []
-        if any(row.expires_at <= micros(self.now) for row in rows):
+        if any(row.expires_at <= self.now for row in rows):
             leases.sweep(tx, self.now)
-        return min([*times, from_micros(wakeup_store.first(tx) or NEVER)])
+        return min([*times, wakeup_store.first(tx) or NEVER])
 
     def begin(self, tx: Tx, job: Job) -> None:
         """Begin a job for which its agent has the lease."""
@@ -212,7 +211,7 @@ class SimulatedFleet:
                 self.now,
             )
             heard = update(proxmox_tables.reporters).where(proxmox_tables.reporters.c.agent_id == agent.id)
-            self.later(20, lambda tx: tx.connection.execute(heard, {"heard_at": micros(self.now)}))
+            self.later(20, lambda tx: tx.connection.execute(heard, {"heard_at": self.now}))
         else:
             result.ingest(tx, agent, placed.id, _patch_result(job), placed.id, self.now)
 
@@ -222,7 +221,7 @@ class SimulatedFleet:
         if self.now >= self._beat + HEARTBEAT:
             self._beat = self.now
             heard = update(core_tables.agents).where(core_tables.agents.c.id.not_in(self.silent))
-            tx.connection.execute(heard, {"last_seen": micros(self.now)})
+            tx.connection.execute(heard, {"last_seen": self.now})
         return min([self.control(tx), *(timer[0] for timer in self._timers[:1])])
 
     def _ask(self, tx: Tx, placed: StoredOrder) -> None:

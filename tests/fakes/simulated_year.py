@@ -33,7 +33,6 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
-from nanny_ops.protocol.clock import from_micros, micros
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
@@ -98,7 +97,7 @@ class Year(SimulatedFleet):
     def control(self, tx: Tx) -> datetime:
         if self.now < self.outage_until:
             return self.outage_until
-        due = tx.connection.execute(_NEXT_DUE).scalar() or from_micros(NEVER)
+        due = tx.connection.execute(_NEXT_DUE).scalar() or NEVER
         if due <= self.now:
             schedule_run.advance_due(tx, self.now)
         return min(due, super().control(tx))
@@ -206,7 +205,7 @@ class Year(SimulatedFleet):
             (found.discard if on else found.add)(node)
         self.report(node, tx, online=int(on))
         for vmid, place in cluster.guests.items():
-            self.report(self.by_vmid[vmid].name, tx, unknown_since=micros(self.now) if place in self.crashed else None)
+            self.report(self.by_vmid[vmid].name, tx, unknown_since=self.now if place in self.crashed else None)
 
     def _draw_fate(self, job: Job) -> None:
         machine, chance = job.machine, self.random.random

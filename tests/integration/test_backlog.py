@@ -25,7 +25,7 @@ from nanny_ops.control.app import create_app
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.state import State
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from tests.integration.control.guide import LXC, METRICS
 
 AGENT = "agent-1"
@@ -126,7 +126,7 @@ def _enrol(tx: Tx, now: datetime) -> None:
         "linux",
         [],
         "active",
-        micros(now),
+        now,
     )
     agent_store.add(tx, agent)
 

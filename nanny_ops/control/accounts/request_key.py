@@ -9,7 +9,6 @@ from typing import Any
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import micros
 
 #: How long a key is valid.
 LIFETIME = timedelta(days=1)
@@ -43,6 +42,6 @@ def _team(person: Person) -> str:
     return f"@{only_team}" if only_team not in {"", DEFAULT} else ""
 
 
-def since(now: datetime) -> int:
-    """Return the earliest time at which a key is still valid, in microseconds."""
-    return micros(now - LIFETIME)
+def since(now: datetime) -> datetime:
+    """Return the earliest time at which a key is still valid."""
+    return now - LIFETIME

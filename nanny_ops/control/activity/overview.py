@@ -23,7 +23,7 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agent import Agent
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.schedule import Schedule
 
@@ -64,14 +64,12 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     ]
     doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
     resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
-    failures, count = activity_store.standing_failures(
-        tx, order_history.visible(person), micros(now - FAILURES_FOR), MAX_SHOWN
-    )
-    last_day = order_history.visible(person, since=micros(now - timedelta(days=1)))
+    failures, count = activity_store.standing_failures(tx, order_history.visible(person), now - FAILURES_FOR, MAX_SHOWN)
+    last_day = order_history.visible(person, since=now - timedelta(days=1))
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
     tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
-    bare = unprotected_store.recent(tx, person.teams, micros(now - FAILURES_FOR), MAX_SHOWN + 1)
+    bare = unprotected_store.recent(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,

@@ -3,10 +3,12 @@
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Literal
 
 from sqlalchemy import ColumnElement, func, select
 
+from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollouts
@@ -36,7 +38,7 @@ class Filter:
     target: str = ""
     agents: Collection[str] = ()
     not_by: str = ""
-    since: int = 0
+    since: datetime | None = None
 
     def where(self) -> ColumnElement[bool]:
         """Return the condition."""
@@ -53,13 +55,15 @@ class Filter:
 def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[StoredOrder], int]:
     """Return a page, newest first, and how many there are."""
     # An expression has no index: a few orders are found faster by agent or status than by a scan in order of time.
-    created = operations.c.created_at + 0 if wanted.target or wanted.state == "open" else operations.c.created_at
+    created = (
+        as_number(operations.c.created_at) + 0 if wanted.target or wanted.state == "open" else operations.c.created_at
+    )
     newest = select(operations).where(wanted.where()).order_by(created.desc(), operations.c.id)
     found = [StoredOrder(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]
     return found, total_of(tx, operations, wanted.where(), len(found), limit, offset)
 
 
-def standing_failures(tx: Tx, wanted: Filter, since: int, limit: int) -> tuple[list[StoredOrder], int]:
+def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tuple[list[StoredOrder], int]:
     """Return the newest orders that failed since an instant and were not repeated with success, and their number."""
     later = operations.alias()
     same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]

@@ -23,7 +23,7 @@ from nanny_ops.control.patching.store import hold_store, review_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.patching.store.package_store import Package
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.patch_report import System
 
 #: Orders in the history.
@@ -94,8 +94,8 @@ def _detail(
 ) -> TargetDetail:
     target, place = (f"{guest.kind}:{guest.vmid}", TaggedGuest(guest.id, guest.tags)) if guest else ("host", None)
     active = [agent for agent in members if agent.status != "revoked"]
-    exceptions = hold_store.active(tx, person.chosen, micros(now))
-    since = guest.created_at if guest else 0  # before that, another guest may have had its VMID
+    exceptions = hold_store.active(tx, person.chosen, now)
+    since = guest.created_at if guest else EPOCH  # before that, another guest may have had its VMID
     history = order_history.visible(person, target=target, agents=[agent.id for agent in members], since=since)
     return TargetDetail(
         team_id=person.chosen,

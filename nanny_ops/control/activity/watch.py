@@ -18,7 +18,7 @@ from nanny_ops.control.orders.store.output_store import STREAMS, Outputs, Stream
 from nanny_ops.control.patching import batches
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, stamp_optional
 from nanny_ops.protocol.operation import ENDED, OPEN, AnyKind
 from nanny_ops.protocol.realtime import RecordEvent
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP, WatchEnd, WatchOutput, WatchStatus, WatchStep
@@ -140,7 +140,7 @@ def to_record(event: OrderEvent, order: StoredOrder | None) -> tuple[str, WatchS
     if event.type == STEP:
         return STEP, WatchStep(operation_id=order.id, **event.data)
     about: dict[str, Any] = {"kind": order.kind, "agent_id": order.agent_id, "target": order.target}
-    return STATUS, WatchStatus(operation_id=order.id, at=stamp_micros(event.at), **about, **event.data)
+    return STATUS, WatchStatus(operation_id=order.id, at=stamp_optional(event.at), **about, **event.data)
 
 
 def _batch_summary(tx: Tx, key: str, now: datetime) -> dict[str, int] | None:
@@ -150,12 +150,12 @@ def _batch_summary(tx: Tx, key: str, now: datetime) -> dict[str, int] | None:
         if status in OPEN:
             return None
         summary[outcome or status] = summary.get(outcome or status, 0) + number
-    return None if batch_store.holds_targets(tx, key, micros(now)) else summary
+    return None if batch_store.holds_targets(tx, key, now) else summary
 
 
 def _is_final(order: StoredOrder, now: datetime) -> bool:
     """Return whether an order is final: it has ended, and no job is known to be running on its target."""
-    return order.status in ENDED and (order.held_until or 0) <= micros(now)
+    return order.status in ENDED and (order.held_until or EPOCH) <= now
 
 
 def _may_read(tx: Tx, person: Person, source: output.Source, found: Sequence[OrderEvent], now: datetime) -> bool:

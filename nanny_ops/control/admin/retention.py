@@ -9,7 +9,7 @@ from nanny_ops.control.db.database import DELETE_BATCH, Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.history import ROLLED_DAYS
 from nanny_ops.control.fleet.inventory import RAW_DAYS, TASK_DAYS
-from nanny_ops.control.fleet.rollup import DAY
+from nanny_ops.control.fleet.rollup import day_number
 from nanny_ops.control.fleet.snapshot import KEPT_DAYS
 from nanny_ops.control.fleet.store import inventory_store, snapshot_store, storage_store, task_store, usage_store
 from nanny_ops.control.investigations.store import drop_transcripts
@@ -21,7 +21,6 @@ from nanny_ops.control.playbooks.play_report import MAX_ROWS
 from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.control.schedules.store import schedule_run_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros
 
 #: Hours that a finished enrolment attempt is kept, so that a late poll gets a clear error.
 DEVICE_CODE_HOURS = 24
@@ -41,11 +40,11 @@ def delete_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) 
     """Delete the output of a bounded number of old orders; return their number."""
     if not settings.output_retention_days:
         return 0
-    found = retention_store.with_outputs(tx, micros(now - timedelta(days=settings.output_retention_days)), BATCH_SIZE)
+    found = retention_store.with_outputs(tx, now - timedelta(days=settings.output_retention_days), BATCH_SIZE)
     for operation_id in found:  # before the commit, so that an interrupted deletion is repeated
         outputs.forget(operation_id)
     drop_transcripts(tx, found)
-    retention_store.mark_outputs_dropped(tx, found, micros(now))
+    retention_store.mark_outputs_dropped(tx, found, now)
     return len(found)
 
 
@@ -56,9 +55,7 @@ def delete_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetim
     """
     if not settings.operation_retention_days:
         return 0
-    found = retention_store.old(
-        tx, micros(now - timedelta(days=settings.operation_retention_days)), micros(now), BATCH_SIZE
-    )
+    found = retention_store.old(tx, now - timedelta(days=settings.operation_retention_days), now, BATCH_SIZE)
     for operation_id in found:
         outputs.forget(operation_id)
     retention_store.drop(tx, found)
@@ -69,7 +66,7 @@ def delete_batches(tx: Tx, settings: Settings, now: datetime) -> int:
     """Delete a bounded number of old batches whose orders were deleted; return their number."""
     if not settings.operation_retention_days:
         return 0
-    return retention_store.drop_batches(tx, micros(now - timedelta(days=settings.operation_retention_days)), BATCH_SIZE)
+    return retention_store.drop_batches(tx, now - timedelta(days=settings.operation_retention_days), BATCH_SIZE)
 
 
 def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
@@ -79,7 +76,7 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     """
     dropped = (
         usage_store.delete_old(tx, now - timedelta(days=RAW_DAYS)),
-        usage_store.delete_days(tx, micros(now - timedelta(days=ROLLED_DAYS)) // DAY),
+        usage_store.delete_days(tx, day_number(now) - ROLLED_DAYS),
         schedule_run_store.delete_old(tx, now - timedelta(days=SCHEDULE_RUN_DAYS)),
         llm_store.delete_old(tx, now),
         notification_store.delete_old(tx, now - timedelta(days=NOTIFICATION_DAYS)),
@@ -91,9 +88,9 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
         play_report_store.delete_old(tx, now - timedelta(days=settings.play_report_days))
     play_report_store.delete_excess(tx, MAX_ROWS)
     threads.delete_old(tx, settings, now)
-    snapshot_store.delete_old(tx, micros(now - timedelta(days=KEPT_DAYS)))
-    storage_store.delete_old(tx, micros(now - timedelta(days=STORAGE_DAYS)))
-    inventory_store.delete_abandoned(tx, micros(now - timedelta(days=ABANDONED_DAYS)))
+    snapshot_store.delete_old(tx, now - timedelta(days=KEPT_DAYS))
+    storage_store.delete_old(tx, now - timedelta(days=STORAGE_DAYS))
+    inventory_store.delete_abandoned(tx, now - timedelta(days=ABANDONED_DAYS))
     enrollment_store.delete_expired_codes(tx, now - timedelta(hours=DEVICE_CODE_HOURS))
     user_store.delete_expired_tokens(tx, now)
     return max(dropped) >= DELETE_BATCH

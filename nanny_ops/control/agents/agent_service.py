@@ -14,7 +14,7 @@ from nanny_ops.control.fleet.store import fact_store
 from nanny_ops.errors import Forbidden, NotFound, Unavailable
 from nanny_ops.protocol import agent as wire
 from nanny_ops.protocol.agent import BreakerState, UnreadSection
-from nanny_ops.protocol.clock import from_micros, stamp_micros, stamp_optional
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER, AgentStatus
 
 #: Sections that an agent must be able to read; without them nothing else of a cluster is known.
@@ -23,11 +23,11 @@ FIRST = ("cluster", "resources", "rights")
 Health = Literal["healthy", "stale", "offline", "unknown"]
 
 
-def health(last_seen: int | None, now: datetime) -> Health:
+def health(last_seen: datetime | None, now: datetime) -> Health:
     """Return the health of an agent by the time since its last report; ``unknown`` if it never reported."""
     if last_seen is None:
         return "unknown"
-    silence = now - from_micros(last_seen)
+    silence = now - last_seen
     if silence > timedelta(seconds=OFFLINE_AFTER):
         return "offline"
     return "stale" if silence > timedelta(seconds=STALE_AFTER) else "healthy"
@@ -78,7 +78,7 @@ def status(agent: Agent, now: datetime, duplicate: Duplicate | None = None) -> A
         agent_id=agent.id,
         hostname=agent.hostname,
         status="revoked" if agent.status == "revoked" else "active",
-        last_seen=stamp_micros(agent.last_seen),
+        last_seen=stamp_optional(agent.last_seen),
         version=agent.version,
         platform=agent.platform,
         kernel_version=agent.kernel_version,
@@ -107,8 +107,8 @@ def to_response(
         proxmox_unread=list(unread),
         dialect=agent.dialect,
         features=agent.features,
-        enrolled_at=stamp_micros(agent.created_at),
-        revoked_at=stamp_micros(agent.revoked_at),
+        enrolled_at=stamp_optional(agent.created_at),
+        revoked_at=stamp_optional(agent.revoked_at),
         resting=resting,
         team_id=agent.team_id,
         duplicate_reason=duplicate_service.explain(duplicate) if duplicate else "",

@@ -18,7 +18,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.support.rate_counter import RateCounter
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 
 log = structlog.get_logger()
 #: Number of replaced streams that show two machines, and the period in seconds.
@@ -73,9 +73,7 @@ def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
     duplicate_store.put(tx, Duplicate(agent_id, agent.team_id, now, until, reason))
     detail = {"agent_id": agent_id, "hostname": agent.hostname, "since": stamp(now), "reason": reason}
     payload = {"action": "create", "record": detail}
-    event_store.log(
-        tx, team_id=agent.team_id, topic=TOPIC, subject=agent_id, kind=KIND, payload=payload, at=micros(now)
-    )
+    event_store.log(tx, team_id=agent.team_id, topic=TOPIC, subject=agent_id, kind=KIND, payload=payload, at=now)
     _emit(
         tx,
         agent,
@@ -120,4 +118,4 @@ def _emit(tx: Tx, agent: Agent, kind: str, now: datetime, **detail: str) -> None
     event = fleet_events.Change(
         kind, f"node/{name}"[:64], name=name, node=name, detail={"agent_id": agent.id, **detail}
     )
-    fleet_events.emit(tx, where, [event], micros(now))
+    fleet_events.emit(tx, where, [event], now)

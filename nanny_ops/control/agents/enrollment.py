@@ -27,7 +27,7 @@ from nanny_ops.errors import (
     NotFound,
     SlowDown,
 )
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.enrollment import (
     DEVICE_CODE_LIFETIME,
     POLL_INTERVAL,
@@ -246,7 +246,7 @@ def _enroll(tx: Tx, request: Register | RegisterWithToken, now: datetime, **valu
         os_type=request.os_type,
         all_ips=list(request.all_ips),
         status="active",
-        created_at=micros(now),
+        created_at=now,
         **values,
     )
     agent_store.add(tx, agent)

@@ -10,7 +10,7 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store, metrics_store, policy_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.errors import Forbidden, ValidationFailed
-from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
+from nanny_ops.protocol.clock import parse_stamp, stamp_optional
 from nanny_ops.protocol.metrics import SystemMetrics
 
 #: Tolerance for clocks that are ahead.
@@ -46,7 +46,7 @@ class Readings:
             raise Forbidden("agent_id is not the agent that the token belongs to.")
         instant = _instant(reading.timestamp, now)
         admit(instant)
-        at, received = micros(instant), micros(now)
+        at, received = instant, now
         row = {
             "agent_id": agent.id,
             "at": at,
@@ -78,13 +78,13 @@ class Readings:
             self._known.popitem(last=False)
 
 
-def between(since: str | None, until: str | None) -> tuple[int | None, int | None]:
-    """Parse the start and end of a period into microseconds. Raises ValidationFailed."""
+def between(since: str | None, until: str | None) -> tuple[datetime | None, datetime | None]:
+    """Parse the start and end of a period. Raises ValidationFailed."""
     return _end("since", since), _end("until", until)
 
 
 def page(
-    tx: Tx, agent: agent_store.Agent, stretch: tuple[int | None, int | None], limit: int, offset: int
+    tx: Tx, agent: agent_store.Agent, stretch: tuple[datetime | None, datetime | None], limit: int, offset: int
 ) -> tuple[list[metrics_store.Reading], int]:
     """Return a page of an agent's readings in a period, newest first, and their total number."""
     return metrics_store.page(tx, agent.id, (agent.team_id,), stretch, limit, offset)
@@ -92,15 +92,15 @@ def page(
 
 def to_response(reading: metrics_store.Reading) -> bytes:
     """Return a reading as JSON that embeds the stored text."""
-    at, received = stamp_micros(reading.at), stamp_micros(reading.received_at)
+    at, received = stamp_optional(reading.at), stamp_optional(reading.received_at)
     return f'{{"at":"{at}","received_at":"{received}","reading":'.encode() + reading.body + b"}"
 
 
-def _end(name: str, text: str | None) -> int | None:
+def _end(name: str, text: str | None) -> datetime | None:
     if not text:
         return None
     try:
-        return micros(parse_stamp(text))
+        return parse_stamp(text)
     except ValidationFailed as error:
         raise ValidationFailed(f"{name}: {error.message}", field=name) from None
 

@@ -15,7 +15,6 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import fact_store
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.feature import QUESTIONS
 from nanny_ops.protocol.realtime import About
 
@@ -62,7 +61,7 @@ def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None
         agent = agent_store.find(tx, agent_id)
         if agent is not None and QUESTIONS in agent.features:
             row = {"team_id": agent.team_id, "topic": TOPIC, "subject": agent.id, "kind": "ask"}
-            event_store.log(tx, **row, payload={"about": about}, at=micros(now))
+            event_store.log(tx, **row, payload={"about": about}, at=now)
 
 
 def request_rights_check(tx: Tx, agent_ids: Collection[str], now: datetime) -> None:

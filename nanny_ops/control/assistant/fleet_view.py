@@ -20,14 +20,13 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import patch_status, series, usage, usage_summary
 from nanny_ops.control.fleet.data_source import Sources, reading_of, sources_of
 from nanny_ops.control.fleet.fleet import MAX_ROWS
-from nanny_ops.control.fleet.rollup import DAY
+from nanny_ops.control.fleet.rollup import day_number
 from nanny_ops.control.fleet.store import proxmox_store, selection_store, storage_store
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.usage_summary import DaySummary
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.package_list import plain
 
 GIB = 2**30
@@ -45,7 +44,7 @@ class Target:
     team_id: str
     status: str
     key: str
-    created_at: int
+    created_at: datetime
     cluster: str = ""
     vmid: int | None = None
     agent: Agent | None = None
@@ -174,9 +173,9 @@ class FleetView:
         for scope, by_key in scopes.items():
             for keys in chunks(list(by_key)):
                 for key, day, packed, body in assistant_store.day_summaries(
-                    self.tx, scope, keys, micros(self.now) // DAY - days
+                    self.tx, scope, keys, day_number(self.now) - days
                 ):
-                    if day >= by_key[key].created_at // DAY:  # another guest may have had its VMID before
+                    if day >= day_number(by_key[key].created_at):  # another guest may have had its VMID before
                         summary = packed or usage_summary.summarize(series.unpack(body))
                         found[by_key[key]][day] = usage_summary.unpack(summary)
         return found

@@ -16,7 +16,6 @@ from nanny_ops.control.db.audit_actor import CALLER
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.jobs import Job
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.run import STEP_FINISHED, STEP_STARTED
 
 #: The status text shown while a step runs.
@@ -91,7 +90,7 @@ class Recorder:
 
     def _log(self, tx: Tx, type_: str, data: dict[str, Any]) -> None:
         if _identity(type_, data) not in self._logged:
-            event_store.emit(tx, self.job.order, type_, to_builtins(data), micros(self.job.clock()))
+            event_store.emit(tx, self.job.order, type_, to_builtins(data), self.job.clock())
 
 
 def _identity(type_: str, data: dict[str, Any]) -> tuple[Any, ...]:

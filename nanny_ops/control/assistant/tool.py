@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any, Literal, get_type_hints
 
 from pydantic import ValidationError
@@ -11,6 +11,7 @@ from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
 from nanny_ops.control.assistant.target_filter import Arguments, Check
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolInfo, ToolResult
+from nanny_ops.protocol.clock import from_seconds
 from nanny_ops.protocol.package_list import plain
 
 GUESTS, NODES, CLUSTERS = "/api/proxmox/guests", "/api/proxmox/nodes", "/api/proxmox/clusters"
@@ -21,7 +22,6 @@ MAX_NAMED = 5
 #: A target, whether a condition holds for it (None: unknown), and the values that show why.
 Verdict = tuple[Target, bool | None, dict[str, Any]]
 Computation = Callable[[], ToolResult]
-_LAST_SECOND = 253_402_300_799
 
 
 @dataclass(frozen=True)
@@ -147,9 +147,9 @@ def percent(part: float | None, total: float | None) -> float | None:
     return round(100 * part / total, 1) if part is not None and total else None
 
 
-def minute(seconds: float | None) -> str | None:
-    """Format seconds since 1970."""
-    return f"{datetime.fromtimestamp(min(seconds, _LAST_SECOND), UTC):%Y-%m-%d %H:%M} UTC" if seconds else None
+def minute(at: datetime | float | None) -> str | None:
+    """Format a time, or seconds since 1970 as Proxmox VE reports them."""
+    return f"{at if isinstance(at, datetime) else from_seconds(at):%Y-%m-%d %H:%M} UTC" if at else None
 
 
 def _singular(predicate: str) -> str:

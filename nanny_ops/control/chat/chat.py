@@ -8,7 +8,7 @@ from nanny_ops.control.chat.store import run_store, thread_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.chat import ChatSession, SessionMessage
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 
 #: A new stream replays a turn up to this age, so that a client may send before it subscribes.
 RECENT = timedelta(seconds=30)
@@ -43,5 +43,5 @@ def start_of_stream(tx: Tx, person: Person, chat_id: str, last_seen: int | None,
     if last_seen is not None and last_seen <= end:
         return last_seen, last_seen > 0 and not run_store.has_event(tx, last_seen)
     # An id beyond the end is from before a restore of the database.
-    started = run_store.current_turn(tx, person.id, chat_id, micros(now - RECENT))
+    started = run_store.current_turn(tx, person.id, chat_id, now - RECENT)
     return end if started is None else started - 1, last_seen is not None

@@ -23,7 +23,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound, RunFailed
 from nanny_ops.protocol import run as wire
 from nanny_ops.protocol.assistant import ActionOutcome, RunResults
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_list import plain
 
@@ -58,13 +58,13 @@ class RunKind(JobKind):
 
     def on_start(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Log the first event."""
-        event_store.emit(tx, order, wire.STARTED, {}, micros(now))
+        event_store.emit(tx, order, wire.STARTED, {}, now)
 
     def on_finish(self, tx: Tx, order: StoredOrder, error: NannyError | None, now: datetime) -> None:
         """Add the reply to the thread, and log it with the terminal event."""
         run = run_store.get(tx, order.id)
         result = _answer(tx, run, now) if order.status == Status.COMPLETED else _abort(tx, run, error, now)
-        event_store.emit_all(tx, order, [*_unanswered_calls(tx, run), *result], micros(now))
+        event_store.emit_all(tx, order, [*_unanswered_calls(tx, run), *result], now)
 
 
 KIND = RunKind()
@@ -125,8 +125,8 @@ def to_progress(run: Run, now: datetime) -> wire.RunProgress:
         status=run_action.phase(run, now),
         current_step=run.step if run.status == Status.COMPLETED else min(run.step, wire.TOTAL_STEPS - 1),
         thread_id=run.thread_id,
-        created_at=stamp(from_micros(run.created_at)),
-        completed_at=stamp_micros(run.finished_at),
+        created_at=stamp(run.created_at),
+        completed_at=stamp_optional(run.finished_at),
         pending_actions=run_action.pending(run, now),
         plan_hash=run_action.plan_hash(run),
     )

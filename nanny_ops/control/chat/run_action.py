@@ -8,7 +8,7 @@ import hashlib
 import json
 from collections.abc import Callable
 from dataclasses import asdict, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from msgspec import convert
@@ -22,12 +22,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.assistant import Action, ActionOutcome
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, stamp_optional
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.run import DECIDED, Decision, DecisionAnswer, PendingAction, RunPhase
 
-#: Microseconds for which a plan can be approved; it describes the fleet as it was.
-LIFETIME = 3600 * 1_000_000
+#: How long a plan can be approved; it describes the fleet as it was.
+LIFETIME = timedelta(hours=1)
 _PHASES: dict[str, RunPhase] = {
     Status.PENDING: "started",
     Status.RUNNING: "processing",
@@ -45,7 +45,7 @@ def pending(run: Run, now: datetime) -> list[PendingAction]:
     """Return the actions that can be approved now."""
     if phase(run, now) != "requires_action":
         return []
-    expires_at = stamp_micros((run.finished_at or 0) + LIFETIME)
+    expires_at = stamp_optional((run.finished_at or EPOCH) + LIFETIME)
     waiting = [{**action, "id": key, "expires_at": expires_at} for key, action in _undecided(run).items()]
     return convert(waiting, list[PendingAction])
 
@@ -56,7 +56,7 @@ def phase(run: Run, now: datetime) -> RunPhase:
         return _PHASES[run.status]
     if not _undecided(run):
         return "completed"
-    return "requires_action" if micros(now) < (run.finished_at or 0) + LIFETIME else "expired"
+    return "requires_action" if now < (run.finished_at or EPOCH) + LIFETIME else "expired"
 
 
 def decide(
@@ -79,7 +79,7 @@ def decide(
     data = {"status": phase(run, now), "outcomes": list(stored.values())}
     metadata = {"type": "decision", "reason": decision.reason, "outcomes": data["outcomes"]}
     message = threads.append(tx, run.thread_id, run.key, "assistant", content, metadata, now)
-    event_store.emit(tx, run, DECIDED, {**data, "message_id": message.id, "content": message.content}, micros(now))
+    event_store.emit(tx, run, DECIDED, {**data, "message_id": message.id, "content": message.content}, now)
     return DecisionAnswer(
         run_id=run.key, status=phase(run, now), outcomes=list(outcomes.values()), pending_actions=pending(run, now)
     )

@@ -15,7 +15,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import thread as wire
-from nanny_ops.protocol.clock import EPOCH, TICK, from_micros
+from nanny_ops.protocol.clock import EPOCH, TICK
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.thread import TITLE_LENGTH, MessageRole, ThreadRequest
 
@@ -39,7 +39,7 @@ def create(tx: Tx, person: Person, request: ThreadRequest, now: datetime, chat_i
 
 def create_for_investigation(tx: Tx, investigation: StoredOrder) -> None:
     """Give the person who has ordered an investigation a thread about it."""
-    thread = _build(investigation.created_by, investigation.team_id, from_micros(investigation.created_at))
+    thread = _build(investigation.created_by, investigation.team_id, investigation.created_at)
     title = _title_from(f"Investigation: {investigation.request['issue']}")
     thread_store.add(tx, replace(thread, title=title, metadata={"investigation_id": investigation.id}))
 

@@ -19,7 +19,6 @@ from nanny_ops.control.orders import jobs, lifecycle, order_service
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, RecordExists, ValidationFailed
 from nanny_ops.protocol.assistant import Triage
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.thread import ThreadRequest
 
 #: In a chat, archives the thread and starts another.
@@ -84,9 +83,7 @@ def place(
     given = {"references": list(references), "user_request": question.context}
     metadata = question.metadata | {name: value for name, value in given.items() if value}
     message = threads.append(tx, thread.id, run_id, "user", question.text, metadata, now)
-    lifecycle.create(
-        tx, replace(order, created_at=micros(message.created_at), request_key=key.name, request_digest=key.digest)
-    )
+    lifecycle.create(tx, replace(order, created_at=message.created_at, request_key=key.name, request_digest=key.digest))
     run_store.add(
         tx,
         operation_id=order.id,

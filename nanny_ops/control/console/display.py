@@ -4,7 +4,7 @@ import re
 from datetime import datetime
 
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import from_micros, parse_stamp
+from nanny_ops.protocol.clock import from_seconds, parse_stamp
 from nanny_ops.protocol.operation import Outcome
 
 _WORDS = {
@@ -60,12 +60,12 @@ def duration(seconds: float, *, exact: bool = False) -> str:
 
 
 def instant(value: datetime | str | int | None) -> datetime | None:
-    """Read a time, an ISO 8601 text or microseconds; None if it is missing or invalid, as a machine may report it."""
+    """Read a time, an ISO 8601 text or seconds since 1970; None if it is missing or invalid, as a machine's may be."""
     if not value or isinstance(value, datetime):
         return value or None
     try:
-        found = parse_stamp(value) if isinstance(value, str) else from_micros(value)
-    except (ValidationFailed, OverflowError):
+        found = parse_stamp(value) if isinstance(value, str) else from_seconds(value)
+    except ValidationFailed:
         return None
     return found if 1 < found.year < 9999 else None  # these could overflow in another zone
 

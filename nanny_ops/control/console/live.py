@@ -13,7 +13,6 @@ from nanny_ops.control.events.store import live_store
 from nanny_ops.control.http.state import AsPerson, Peer, State, is_still_authorized
 from nanny_ops.control.http.streams import Stream, StreamResponse
 from nanny_ops.errors import RateLimited, Unavailable
-from nanny_ops.protocol.clock import micros
 
 router = make_router()
 #: Browsers of one person; they do not count among the person's streams of the API.
@@ -26,7 +25,7 @@ LINGER = 30
 
 async def read_changes(control: State, position: tuple[int, ...] = ()) -> live_store.Changes:
     """Return the present position, and what has changed since an earlier one."""
-    return await control.database.read(lambda tx: live_store.after(tx, position, micros(control.clock())))
+    return await control.database.read(lambda tx: live_store.after(tx, position, control.clock()))
 
 
 class Watcher:

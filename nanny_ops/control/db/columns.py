@@ -1,10 +1,13 @@
 """Column types and helpers for table declarations."""
 
+from collections.abc import Iterable, Mapping
 from datetime import datetime
+from typing import Any
 
 from sqlalchemy import (
     BigInteger,
     Column,
+    ColumnElement,
     Dialect,
     ForeignKey,
     Index,
@@ -14,6 +17,7 @@ from sqlalchemy import (
     Table,
     TypeDecorator,
     text,
+    type_coerce,
 )
 from sqlalchemy.dialects import postgresql, sqlite
 
@@ -21,8 +25,6 @@ from nanny_ops.protocol.clock import from_micros, micros
 
 #: SQLite auto-increments only a column of exactly the type INTEGER.
 Sequence = BigInteger().with_variant(Integer, "sqlite")
-#: Microseconds since 1970 that are read and written as the number; :class:`Instant` converts them.
-Micros = BigInteger
 Id = String(64)
 
 metadata = MetaData(
@@ -42,7 +44,7 @@ class Instant(TypeDecorator[datetime]):
     needs ``literal(value, Instant)``.
     """
 
-    impl = Micros
+    impl = BigInteger
     cache_ok = True
 
     def process_bind_param(self, value: datetime | None, _dialect: Dialect) -> int | None:
@@ -79,9 +81,19 @@ def instants(*names: str) -> "list[Column[datetime]]":
     return [Column(name, Instant) for name in names]
 
 
-def micro_columns(*names: str) -> "list[Column[int]]":
-    """Return nullable columns of microseconds."""
-    return [Column(name, Micros) for name in names]
+def as_number(time: ColumnElement[Any]) -> ColumnElement[int]:
+    """Return the microseconds of a timestamp column, to calculate with them in SQL."""
+    return type_coerce(time, BigInteger)
+
+
+def pack_times(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Replace the times among values that go into a JSON column by microseconds since 1970."""
+    return {name: micros(value) if isinstance(value, datetime) else value for name, value in values.items()}
+
+
+def unpack_times(values: Mapping[str, Any], names: Iterable[str]) -> dict[str, Any]:
+    """Undo :func:`pack_times` for the values with these names."""
+    return {**values, **{name: from_micros(values[name]) for name in names if values.get(name) is not None}}
 
 
 def partial_index(name: str, *columns: str, where: str) -> Index:

@@ -19,12 +19,12 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import structlog
-from sqlalchemy import Column, ColumnElement, Connection, Engine, Executable, func, literal, select, type_coerce
+from sqlalchemy import Column, ColumnElement, Connection, Engine, Executable, func, literal, select
 from sqlalchemy.exc import DataError, DBAPIError, InterfaceError, OperationalError, StatementError
 
 from nanny_ops.control.db import storage_fault
 from nanny_ops.control.db.audit_actor import CALLER, SYSTEM, Caller
-from nanny_ops.control.db.columns import Micros
+from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.engine import begin, make_engine
 from nanny_ops.control.db.transaction import Tx as Tx
 from nanny_ops.errors import BadRequest, DatabaseUnreachable, Unavailable
@@ -261,7 +261,7 @@ def sqlite_url(directory: Path) -> str:
 
 def oldest(column: Column[Any], before: datetime) -> ColumnElement[bool]:
     """Return a condition for the oldest rows before an instant; ties are included, so that it always makes progress."""
-    stored, end = type_coerce(column, Micros), micros(before)
+    stored, end = as_number(column), micros(before)
     first = select(stored).where(stored < end).order_by(stored)
     last = first.offset(DELETE_BATCH - 1).limit(1).scalar_subquery()
     return stored <= func.coalesce(last, end - 1)

@@ -51,11 +51,6 @@ class Tx:
         else:
             run(self)
 
-    def tuples(self, query: "Select[Any]") -> list[tuple[Any, ...]]:
-        """Return the driver's own rows, which is faster for thousands: JSON is not decoded, and true may be 1."""
-        with self.connection.execute(query) as result:
-            return list(result.cursor.fetchall())
-
     def finish(self, name: str, run: Callable[[], None]) -> None:
         """Run a step of which only the last call matters: immediately, or once at the end of :meth:`together`."""
         if self._held is None:

@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import META, shipped_directory
 from nanny_ops.diagnosis.probes import PROBES
 from nanny_ops.diagnosis.rule import Rule, load_rules
-from nanny_ops.protocol.clock import from_micros, stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.package_list import plain
 
 #: Investigations that one transaction indexes.
@@ -56,7 +56,7 @@ def incident(tx: Tx, order: StoredOrder) -> str:
     """Return an investigation as Markdown."""
     agent, diagnosis = agent_store.find(tx, order.agent_id), investigation_kind.diagnosis_of(order)
     place = f"{order.target} on {agent.hostname if agent else order.agent_id}"
-    when = stamp_micros(order.finished_at or order.updated_at)
+    when = stamp_optional(order.finished_at or order.updated_at)
     parts = [
         f"# {_line(investigation_kind.spec_of(order).issue)}",
         f"Investigation {order.id} of {_line(place)}: {order.outcome or order.status} at {when}.",
@@ -124,6 +124,4 @@ def _update(tx: Tx, team_id: str, now: datetime) -> None:
     for document_id in corpus_store.moved_investigations(tx, incidents):
         corpus_store.remove_documents(tx, incidents.id, id=document_id)
     for order in corpus_store.unindexed_investigations(tx, incidents, SCHEDULE, BATCH_SIZE):
-        corpus.index(
-            tx, incidents.id, parse(incident(tx, order)), "investigation", from_micros(order.updated_at), order.id
-        )
+        corpus.index(tx, incidents.id, parse(incident(tx, order)), "investigation", order.updated_at, order.id)

@@ -26,7 +26,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import require_ansible
 from nanny_ops.control.support.validators import check_storable
 from nanny_ops.errors import Conflict, FileForbidden, FileMissing, Forbidden, NannyError, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import micros, stamp, stamp_optional
 from nanny_ops.protocol.generation import PROGRESS, ContentRequest, GenerationJob, GenerationResult, LogRequest
 from nanny_ops.protocol.operation import OPEN, AnyKind, Status
 
@@ -49,7 +49,7 @@ class GenerationKind(JobKind):
     def on_finish(self, tx: Tx, order: StoredOrder, error: NannyError | None, now: datetime) -> None:
         """Emit the last progress event."""
         del error
-        event_store.emit(tx, order, PROGRESS, _progress(order), micros(now))
+        event_store.emit(tx, order, PROGRESS, _progress(order), now)
 
 
 KIND = GenerationKind()
@@ -136,7 +136,7 @@ def discard(tx: Tx, person: Person, job_id: str, now: datetime) -> StoredOrder:
     if order.status in OPEN:
         order = jobs.cancel(tx, order, now)
     audit.note(tx, f"{order.kind}.remove", order.id, now, order.team_id)
-    return lifecycle.change(tx, order, outputs_dropped_at=micros(now))
+    return lifecycle.change(tx, order, outputs_dropped_at=now)
 
 
 async def write_records(job: Job, records: Iterator[object]) -> dict[str, Any]:
@@ -191,8 +191,8 @@ def to_response(order: StoredOrder) -> GenerationJob:
         progress=int(percentage(order)),
         result=result_of(order),
         error=order.reason if order.status == Status.FAILED else None,
-        created_at=stamp(from_micros(order.created_at)),
-        completed_at=stamp_micros(order.finished_at),
+        created_at=stamp(order.created_at),
+        completed_at=stamp_optional(order.finished_at),
     )
 
 

@@ -1,7 +1,7 @@
 """Jobs that generate synthetic telemetry. It goes into a file, never into the fleet's tables."""
 
 from dataclasses import asdict
-from datetime import datetime
+from datetime import datetime, timedelta
 from statistics import fmean
 from typing import Any
 
@@ -17,7 +17,7 @@ from nanny_ops.control.orders import jobs, lifecycle
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.support.validators import check_storable
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, floor, micros, parse_stamp, stamp, stamp_optional
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.synthetic import (
     Characteristics,
@@ -51,7 +51,7 @@ def start(tx: Tx, person: Person, request: SyntheticRequest, now: datetime) -> S
     total = request.scale_parameters.num_traces
     team_id = generation.admit(tx, person, total)
     _check(request)
-    earlier = generation_store.count_data_sets(tx, team_id, micros(now) - micros(now) % (24 * HOUR))
+    earlier = generation_store.count_data_sets(tx, team_id, floor(now, timedelta(days=1)))
     name = f"synthetic_workload_data_{now:%Y%m%d}" + (f"_{earlier + 1}" if earlier else "")
     spec = {"request": asdict(request), "records": total, "file": f"{name}.jsonl", **_period(request, now)}
     spec["issues"] = _issues(tx, person, request.corpus_id)
@@ -103,8 +103,8 @@ def to_status(order: StoredOrder) -> SyntheticStatus:
         records_generated=done,
         records_ingested=done if order.status == Status.COMPLETED else 0,
         errors=[order.reason] if order.status == Status.FAILED else [],
-        started_at=stamp(from_micros(order.created_at)),
-        completed_at=stamp_micros(order.finished_at),
+        started_at=stamp(order.created_at),
+        completed_at=stamp_optional(order.finished_at),
         table_name=order.request_as(FileSpec).file.removesuffix(".jsonl"),
         download_url=result.download_url if result else None,
         ground_truth=telemetry.ground_truth(_request(order), sampling_of(order)) if result else [],
@@ -132,9 +132,9 @@ def _period(request: SyntheticRequest, now: datetime) -> dict[str, int]:
     period = generation.sampling(hours * 3600, request.seed, now)
     if not request.end_time:
         return period
-    if not 0 < (end := micros(parse_stamp(request.end_time))) < NEVER:
+    if not EPOCH < (end := parse_stamp(request.end_time)) < NEVER:
         raise ValidationFailed("end_time: give a time between 1970 and 9998.", field="end_time")
-    return period | {"start": end - int(hours * HOUR), "end": end}
+    return period | {"start": micros(end) - int(hours * HOUR), "end": micros(end)}
 
 
 def _issues(tx: Tx, person: Person, corpus_id: str | None) -> list[str]:

@@ -7,11 +7,12 @@ planes, causes no second event. Objects that are seen for the first time cause n
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, get_args
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.protocol.clock import stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.operation import Kind
 
 TOPIC = "fleet"
@@ -136,12 +137,12 @@ def subject(team_id: str) -> str:
     return f"fleet:{team_id}"
 
 
-def emit(tx: Tx, place: Place, changes: Iterable[Change], at: int) -> None:
+def emit(tx: Tx, place: Place, changes: Iterable[Change], at: datetime) -> None:
     """Log changes as events, in order."""
     for change in changes:
         record = {
             "kind": change.kind,
-            "at": stamp_micros(at),
+            "at": stamp_optional(at),
             "cluster": place.cluster_pk,
             "cluster_name": place.cluster_name or None,
             "object": change.object,

@@ -12,7 +12,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import data_handover, node_claim
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import micros
 
 
 def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
@@ -21,12 +20,12 @@ def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
     person.require(agent.team_id, "operator", "enrol")
     if agent.status != "revoked":
         proxmox_store.lock(tx)  # before the agent's row, as a report does
-        agent_store.change(tx, agent.id, status="revoked", revoked_at=micros(now))
+        agent_store.change(tx, agent.id, status="revoked", revoked_at=now)
         enrollment_store.revoke_families(tx, agent.id, now)
         audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
         duplicate_store.delete_for_agent(tx, agent.id)
         node_claim.release(tx, agent, now)
-        data_handover.hand_over(tx, seen_by(tx, person, agent_id), micros(now))
+        data_handover.hand_over(tx, seen_by(tx, person, agent_id), now)
     return seen_by(tx, person, agent_id)
 
 

@@ -11,6 +11,7 @@ has lost a quorum that the other agent has. A healthy reporter is never replaced
 
 from collections.abc import Collection
 from dataclasses import replace
+from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents.store import agent_store
@@ -19,12 +20,12 @@ from nanny_ops.control.fleet import data_handover
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Cluster
+from nanny_ops.protocol.clock import EPOCH, SECOND
 from nanny_ops.protocol.proxmox import ClusterReport
 
 #: Seconds after which an agent counts as silent: two cycles of five minutes and some slack; longer where an agent's own
 #: cycles are longer, up to a bound.
 MIN_TERM, MAX_TERM = 660, 3600
-SECOND = 1_000_000
 
 
 def identify(tx: Tx, agent: HostAgent, report: ClusterReport, members: Collection[str] = ()) -> Cluster | None:
@@ -58,20 +59,20 @@ def _is_same(tx: Tx, own: Cluster, report: ClusterReport, members: Collection[st
     return 2 * report.nodes > own.nodes
 
 
-def silent_after(last: Reporter | None, now: int) -> int:
-    """Return when an agent that reports now will count as silent, based on its reporting interval, in microseconds."""
-    pause = (now - last.heard_at) * 22 // 10 if last is not None else 0
+def silent_after(last: Reporter | None, now: datetime) -> datetime:
+    """Return when an agent that reports now will count as silent, based on its reporting interval."""
+    pause = (now - last.heard_at) * 22 // 10 if last is not None else timedelta()
     return now + min(max(pause, MIN_TERM * SECOND), MAX_TERM * SECOND)
 
 
-def may_report(tx: Tx, scope: Scope, agent_id: str, now: int) -> bool:
+def may_report(tx: Tx, scope: Scope, agent_id: str, now: datetime) -> bool:
     """Return whether an agent may be the cluster's reporter: it already is, or there is none."""
-    if scope.speaker in {None, agent_id} or (scope.speaker_until or 0) < now:
+    if scope.speaker in {None, agent_id} or (scope.speaker_until or EPOCH) < now:
         return True
     holder = agent_store.find(tx, scope.speaker or "")
     return holder is None or holder.status == "revoked" or holder.cluster_pk != scope.scope
 
 
-def elect_reporter(scope: Scope, agent_id: str, until_: int) -> Scope:
+def elect_reporter(scope: Scope, agent_id: str, until_: datetime) -> Scope:
     """Return the cluster's row with this agent as its reporter."""
     return replace(scope, speaker=agent_id, speaker_until=until_)

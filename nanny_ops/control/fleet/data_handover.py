@@ -6,6 +6,7 @@ have each guest twice. The new agent takes over the data of the old one, by the 
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.agents.store import agent_store
@@ -23,9 +24,9 @@ from nanny_ops.control.fleet.store import (
 )
 from nanny_ops.control.fleet.store.proxmox_store import Node
 from nanny_ops.control.patching.store import hold_store, package_store
+from nanny_ops.protocol.clock import EPOCH, SECOND
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 
-SECOND = 1_000_000
 #: Seconds without a report (two readings) after which an identity counts as replaced, if no certificate proves it.
 QUIET = 60
 #: The certificate that identifies a cluster, or a node outside one.
@@ -60,7 +61,7 @@ def authority(body: Mapping[str, Any]) -> str:
     return str(found[0] or "") if found else ""
 
 
-def is_same_machine(former: Agent | None, other: Machine, own: Machine, since: int, at: int) -> bool:
+def is_same_machine(former: Agent | None, other: Machine, own: Machine, since: datetime, at: datetime) -> bool:
     """Check whether an agent replaces a former one whose node has the same name.
 
     A revoked agent is replaced unless it is known to be another machine. A silent one must have the same address or
@@ -72,14 +73,14 @@ def is_same_machine(former: Agent | None, other: Machine, own: Machine, since: i
     other_ca = bool(own.authority and other.authority) and not same_ca
     if former is None or former.status == "revoked":
         return same_place or not other_ca
-    last_seen = former.last_seen or 0
+    last_seen = former.last_seen or EPOCH
     if at - last_seen > OFFLINE_AFTER * SECOND:
         return same_place or same_ca
     is_quiet = same_ca or (not other_ca and at - last_seen >= QUIET * SECOND)
     return bool(own.ip) and same_place and last_seen <= since and is_quiet
 
 
-def take_over(tx: Tx, agent_id: str, team_id: str, own: Machine, at: int) -> None:
+def take_over(tx: Tx, agent_id: str, team_id: str, own: Machine, at: datetime) -> None:
     """Move data of earlier identities of the same machine to an agent outside a cluster."""
     for node in proxmox_store.standalone_nodes(tx, team_id, own.name, except_agent=agent_id):
         former = agent_store.find(tx, node.scope)
@@ -96,13 +97,13 @@ def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
     for last in inventory_store.reporters_on(tx, scope, node, except_agent=agent_id):
         former = agent_store.find(tx, last.agent_id)
         if former is not None and (
-            former.status == "revoked" or (former.last_seen or 0) <= _last_active_at(tx, agent_id)
+            former.status == "revoked" or (former.last_seen or EPOCH) <= _last_active_at(tx, agent_id)
         ):
             _move_packages(tx, former, agent_store.find(tx, agent_id))
             inventory_store.delete_reporter(tx, former.id)
 
 
-def hand_over(tx: Tx, former: Agent, at: int) -> None:
+def hand_over(tx: Tx, former: Agent, at: datetime) -> None:
     """Move data of a revoked agent to the agent that its machine was enrolled as since, if there is one."""
     for other in proxmox_store.nodes_in(tx, former.id):
         for node in proxmox_store.standalone_nodes(tx, former.team_id, other.name, except_agent=former.id):
@@ -136,10 +137,10 @@ def is_same_host(one: Agent, other: Agent) -> bool:
     return one.hostname.partition(".")[0].lower() == other.hostname.partition(".")[0].lower()
 
 
-def _last_active_at(tx: Tx, agent_id: str) -> int:
+def _last_active_at(tx: Tx, agent_id: str) -> datetime:
     """Return the time of an agent's last report, or of its enrolment."""
     agent, last = agent_store.find(tx, agent_id), inventory_store.reporter(tx, agent_id)
-    return max(agent.created_at if agent else 0, last.heard_at if last else 0)
+    return max(agent.created_at if agent else EPOCH, last.heard_at if last else EPOCH)
 
 
 def _move_packages(tx: Tx, former: Agent | None, successor: Agent | None) -> None:

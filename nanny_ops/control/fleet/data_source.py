@@ -13,7 +13,7 @@ from nanny_ops.control.fleet import series, usage
 from nanny_ops.control.fleet.store import fact_store, inventory_store, proxmox_store, storage_store, task_store
 from nanny_ops.control.fleet.store.exposition_store import ExportedGuest
 from nanny_ops.control.fleet.store.inventory_store import Reporter
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import age_seconds, stamp_optional
 
 Thing = proxmox_store.Cluster | proxmox_store.Node | proxmox_store.Guest | storage_store.Storage | task_store.Task
 ALWAYS_REPORTED = (proxmox_store.Cluster, storage_store.Storage)
@@ -64,7 +64,7 @@ def sources_of(
         clusters=proxmox_store.cluster_names(tx, pks),
         usage={row.agent_id: series.unpack(row.usage) for row in reporters.values() if row.usage is not None},
         lines=fact_store.problem_states(tx, agent_ids, named) if reporters and with_facts else {},
-        mute=_mute(tx, resources, now) | reporting_agents_store.unreported_ids(tx, "guest", guests, micros(now)),
+        mute=_mute(tx, resources, now) | reporting_agents_store.unreported_ids(tx, "guest", guests, now),
         now=now,
     )
 
@@ -73,7 +73,7 @@ def _mute(tx: Tx, resources: Sequence[Thing], now: datetime) -> set[str]:
     found: set[str] = set()
     for kind, noun in NOUNS.items():
         found |= reporting_agents_store.unreported_ids(
-            tx, noun, [resource for resource in resources if isinstance(resource, kind)], micros(now)
+            tx, noun, [resource for resource in resources if isinstance(resource, kind)], now
         )
     return found
 
@@ -122,7 +122,7 @@ def is_unreported(resource: Thing, sources: Sources) -> bool:
     return resource.id in sources.mute
 
 
-def reported_at(resource: Thing | ExportedGuest, sources: Sources) -> int:
+def reported_at(resource: Thing | ExportedGuest, sources: Sources) -> datetime:
     """Return when an object was last reported.
 
     A report may omit unchanged nodes and guests. It counts for them while it is about their cluster and its agent still
@@ -145,8 +145,8 @@ def source(resource: Thing, sources: Sources) -> dict[str, Any]:
     return {
         "agent_id": resource.reported_by,
         "agent_hostname": reporter.hostname if reporter else None,
-        "created_at": stamp_micros(resource.created_at),
-        "updated_at": stamp_micros(heard_at),
-        "freshness_seconds": max(0, (micros(sources.now) - heard_at) // 1_000_000),
+        "created_at": stamp_optional(resource.created_at),
+        "updated_at": stamp_optional(heard_at),
+        "freshness_seconds": age_seconds(heard_at, sources.now),
         "stale": is_unreported(resource, sources),
     }

@@ -27,7 +27,7 @@ from nanny_ops.control.fleet.data_source import (
 from nanny_ops.control.fleet.store import fact_store, proxmox_store, storage_store, task_store
 from nanny_ops.control.fleet.store.exposition_store import ExportedGuest, guests_of
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import age_seconds, stamp_optional
 
 Measured = proxmox_store.Node | proxmox_store.Guest | storage_store.Storage
 MeasuredNoun = Literal["guest", "node", "storage"]
@@ -84,9 +84,7 @@ def clusters(tx: Tx, person: Person, limit: int, offset: int, name: str, now: da
 
 def nodes(tx: Tx, person: Person, limit: int, offset: int, cluster: str, name: str, now: datetime, **more: Any) -> Page:
     """List nodes; ``more`` are further filters of the store. Raises NotFound for a cluster that does not exist."""
-    found, total = proxmox_store.node_page(
-        tx, person.teams, limit, offset, cluster=cluster, name=name, now=micros(now), **more
-    )
+    found, total = proxmox_store.node_page(tx, person.teams, limit, offset, cluster=cluster, name=name, now=now, **more)
     if not total:
         _require_exists(tx, person, cluster)
     return Page(_to_responses(tx, found, now), total)
@@ -94,7 +92,7 @@ def nodes(tx: Tx, person: Person, limit: int, offset: int, cluster: str, name: s
 
 def guests(tx: Tx, person: Person, limit: int, offset: int, wanted: proxmox_store.GuestFilter, now: datetime) -> Page:
     """List guests. Raises NotFound for a cluster or node that does not exist."""
-    found, total = proxmox_store.guest_page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
+    found, total = proxmox_store.guest_page(tx, person.teams, limit, offset, replace(wanted, now=now))
     if not total:
         _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
@@ -104,7 +102,7 @@ def storages(
     tx: Tx, person: Person, limit: int, offset: int, wanted: storage_store.StorageFilter, now: datetime
 ) -> Page:
     """List storages. Raises NotFound for a cluster or node that does not exist."""
-    found, total = storage_store.page(tx, person.teams, limit, offset, replace(wanted, now=micros(now)))
+    found, total = storage_store.page(tx, person.teams, limit, offset, replace(wanted, now=now))
     if not total:
         _require_exists(tx, person, wanted.cluster, wanted.node)
     return Page(_to_responses(tx, found, now), total)
@@ -238,8 +236,8 @@ def _fact(line: fact_store.Fact, now: datetime) -> dict[str, Any]:
         "section": line.section,
         "state": line.state,
         "source": line.source,
-        "at": stamp_micros(line.at),
-        "age_seconds": None if line.at is None else max(0, (micros(now) - line.at) // 1_000_000),
+        "at": stamp_optional(line.at),
+        "age_seconds": None if line.at is None else age_seconds(line.at, now),
         "privilege": line.privilege or None,
         "reason": line.reason or None,
     }
@@ -261,13 +259,13 @@ def _without_upkeep(resources: Sequence[Thing], sources: Sources) -> list[dict[s
 
 def _for_export(found: Sequence[ExportedGuest], sources: Sources) -> Iterator[GuestReading]:
     """Yield one at a time: thousands that stay in memory keep the garbage collector busy."""
-    instant = micros(sources.now)
+    instant = sources.now
     for item in found:
         yield GuestReading(
             item,
             sources.clusters.get(item.cluster_pk or ""),
             _guest_status(item, sources),
-            max(0, (instant - reported_at(item, sources)) // 1_000_000),
+            age_seconds(reported_at(item, sources), instant),
             values_of(item, usage.guest_key(item.kind, item.vmid), sources),
         )
 
@@ -305,9 +303,9 @@ def _node(resource: proxmox_store.Node, sources: Sources) -> dict[str, Any]:
         **{name: getattr(resource, name) for name in ("id", "name", "ip", "online", "pve_version")},
         **_place(resource, sources),
         "status": status,
-        "state_since": stamp_micros(resource.state_since),
-        "unknown_since": stamp_micros(resource.unknown_since),
-        "gone_at": stamp_micros(resource.gone_at),
+        "state_since": stamp_optional(resource.state_since),
+        "unknown_since": stamp_optional(resource.unknown_since),
+        "gone_at": stamp_optional(resource.gone_at),
     }
 
 
@@ -330,10 +328,10 @@ def _guest(resource: proxmox_store.Guest, sources: Sources) -> dict[str, Any]:
         "pool": resource.pool,
         "lock": resource.lock,
         "template": resource.template,
-        "state_since": stamp_micros(resource.state_since),
-        "unknown_since": stamp_micros(resource.unknown_since),
-        "moved_at": stamp_micros(resource.moved_at),
-        "gone_at": stamp_micros(resource.gone_at),
+        "state_since": stamp_optional(resource.state_since),
+        "unknown_since": stamp_optional(resource.unknown_since),
+        "moved_at": stamp_optional(resource.moved_at),
+        "gone_at": stamp_optional(resource.gone_at),
     }
 
 
@@ -347,7 +345,7 @@ def _storage(resource: storage_store.Storage, sources: Sources) -> dict[str, Any
         "used_fraction": round(resource.used / resource.total, 4)
         if resource.total and resource.used is not None
         else None,
-        "full_since": stamp_micros(resource.full_since),
+        "full_since": stamp_optional(resource.full_since),
         **_place(resource, sources),
     }
 
@@ -356,8 +354,8 @@ def _task(resource: task_store.Task, sources: Sources) -> dict[str, Any]:
     names = ("id", "upid", "node", "kind", "about", "user", "status")
     return {
         **{name: getattr(resource, name) for name in names},
-        "started_at": stamp_micros(resource.started_at),
-        "ended_at": stamp_micros(resource.ended_at),
+        "started_at": stamp_optional(resource.started_at),
+        "ended_at": stamp_optional(resource.ended_at),
         **_place(resource, sources),
     }
 

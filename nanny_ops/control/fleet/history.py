@@ -2,22 +2,22 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Literal
 
 from nanny_ops.control.agents.metrics import between
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet, rollup, series
-from nanny_ops.control.fleet.rollup import DAY, SLOT, SLOTS
+from nanny_ops.control.fleet.rollup import DAY, SLOT, SLOTS, day_number
 from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.control.fleet.store.usage_store import HOUR
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, floor, stamp
 
 Resolution = Literal["raw", "5min", "1h", "1d"]
-WIDTHS: dict[str, int] = {"5min": SLOT, "1h": HOUR, "1d": DAY}
-#: Default period of each resolution, in microseconds.
-DEFAULT_SPANS: dict[str, int] = {"raw": 2 * HOUR, "5min": DAY, "1h": 7 * DAY, "1d": 90 * DAY}
+WIDTHS: dict[str, timedelta] = {"5min": SLOT, "1h": HOUR, "1d": DAY}
+#: Default period of each resolution.
+DEFAULT_SPANS: dict[str, timedelta] = {"raw": 2 * HOUR, "5min": DAY, "1h": 7 * DAY, "1d": 90 * DAY}
 #: Maximum number of points in a response, and of raw readings read for it.
 POINTS, READINGS = 2000, 20_000
 #: Days that slots are kept.
@@ -26,13 +26,13 @@ ROLLED_DAYS = 90
 
 @dataclass(frozen=True)
 class HistoryQuery:
-    """A query: object, period in microseconds, and resolution."""
+    """A query: object, period, and resolution."""
 
     scope: str
     key: str
     team_id: str
-    since: int
-    until: int
+    since: datetime
+    until: datetime
     resolution: Resolution
 
 
@@ -41,12 +41,12 @@ def parse_query(
 ) -> HistoryQuery:
     """Build a query. Raises ValidationFailed for an invalid period."""
     first, last = between(since, until)
-    end = min(last if last is not None else micros(now), micros(now))
-    begin = first if first is not None else end - DEFAULT_SPANS[resolution]
+    end = min(last if last is not None else now, now)
+    begin = first if first is not None else max(end, EPOCH) - DEFAULT_SPANS[resolution]
     if begin >= end:
         raise ValidationFailed("since must be before 'until' and in the past.", field="since")
     # Before the guest was created, another one may have had its VMID.
-    begin = max(begin, resource.created_at - SLOT, micros(now) - (ROLLED_DAYS + 1) * DAY)
+    begin = max(begin, resource.created_at - SLOT, now - (ROLLED_DAYS + 1) * DAY)
     return HistoryQuery(resource.scope, fleet.object_of(resource), resource.team_id, begin, end, resolution)
 
 
@@ -57,14 +57,14 @@ def read(tx: Tx, query: HistoryQuery) -> dict[str, Any]:
     return {
         "object": query.key,
         "resolution": query.resolution,
-        "since": stamp_micros(query.since),
-        "until": stamp_micros(query.until),
+        "since": stamp(query.since),
+        "until": stamp(query.until),
         "truncated": len(points) > POINTS,
-        "points": [{"at": stamp_micros(at), **_shown(values)} for at, values in shown],
+        "points": [{"at": stamp(at), **_shown(values)} for at, values in shown],
     }
 
 
-def _raw(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float | None]]]:
+def _raw(tx: Tx, query: HistoryQuery) -> Iterator[tuple[datetime, Mapping[str, float | None]]]:
     before: rollup.Point | None = None
     for at, reading in _readings(tx, query, query.since - rollup.MAX_GAP):
         if at >= query.since:
@@ -72,7 +72,7 @@ def _raw(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float 
         before = (at, reading)
 
 
-def _readings(tx: Tx, query: HistoryQuery, since: int) -> list[rollup.Point]:
+def _readings(tx: Tx, query: HistoryQuery, since: datetime) -> list[rollup.Point]:
     """Return an object's raw readings, oldest first."""
     found: list[rollup.Point] = []
     for row in usage_store.between(tx, query.scope, (query.team_id,), since, query.until, READINGS):
@@ -82,13 +82,13 @@ def _readings(tx: Tx, query: HistoryQuery, since: int) -> list[rollup.Point]:
     return sorted(found, key=lambda point: point[0])
 
 
-def _rollup_slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float]]]:
+def _rollup_slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[datetime, Mapping[str, float]]]:
     """Yield slots of the requested width; readings that are not rolled up yet are aggregated on the fly."""
     width = WIDTHS[query.resolution]
     gathered: list[Mapping[str, float]] = []
-    current = 0
+    current = EPOCH
     for at, values in _slots(tx, query):
-        start = at - at % width
+        start = floor(at, width)
         if gathered and start != current:
             yield current, _joined(gathered)
             gathered = []
@@ -98,15 +98,15 @@ def _rollup_slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[st
         yield current, _joined(gathered)
 
 
-def _slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[int, Mapping[str, float]]]:
-    since = query.since - query.since % WIDTHS[query.resolution]
+def _slots(tx: Tx, query: HistoryQuery) -> Iterator[tuple[datetime, Mapping[str, float]]]:
+    since = floor(query.since, WIDTHS[query.resolution])
     progress = usage_store.progress(tx, query.scope)
     done = progress.done_until if progress is not None else since
-    days = usage_store.days_of(tx, query.scope, (query.team_id,), query.key, since // DAY, query.until // DAY)
+    days = usage_store.days_of(tx, query.scope, (query.team_id,), query.key, day_number(since), day_number(query.until))
     for day, body in sorted(days.items()):
         stored = series.unpack(body)
         for slot in range(SLOTS):
-            at = day * DAY + slot * SLOT
+            at = EPOCH + day * DAY + slot * SLOT
             if since <= at < min(query.until, done) and (values := rollup.point_of(stored, slot)):
                 yield at, values
     fresh = max(since, done)

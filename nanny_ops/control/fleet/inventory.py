@@ -23,7 +23,7 @@ from nanny_ops.control.fleet.inventory_merge import MergeContext
 from nanny_ops.control.fleet.store import fact_store, inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import EPOCH, parse_stamp
 from nanny_ops.protocol.inventory import UNNAMED, Fact, InventoryAnswer, InventoryReport
 
 Body = dict[str, Any]
@@ -31,10 +31,10 @@ Body = dict[str, Any]
 RAW_DAYS, TASK_DAYS = 2, 30
 
 
-def instant(text: str, now: datetime) -> int:
+def instant(text: str, now: datetime) -> datetime:
     """Parse the time of a report; a time in the future counts as now. Raises ValidationFailed."""
     try:
-        return micros(min(parse_stamp(text), now))
+        return min(parse_stamp(text), now)
     except ValidationFailed as error:
         raise ValidationFailed(f"at: {error.message}", field="at") from None
 
@@ -53,7 +53,7 @@ def ingest(
     A report that is older than the newest one of its agent only adds its usage to the history. One about the
     node of another agent adds nothing.
     """
-    at, seen = instant(report.at, now), micros(now)
+    at, seen = instant(report.at, now), now
     proxmox_store.lock(tx)
     require_current_team(tx, agent)
     agent_store.change(tx, agent.id, last_seen=seen)
@@ -71,7 +71,7 @@ def ingest(
         nodes = [usage for usage in report.node_usage if context.is_authoritative_for(usage.node)]
         observe(tx, proxmox.Uptimes(place.scope, guests, nodes, at, seen))
     body = usage.packed(report, context.is_authoritative_for)
-    if body is not None and at >= micros(now - timedelta(days=RAW_DAYS)):
+    if body is not None and at >= now - timedelta(days=RAW_DAYS):
         usage.keep(tx, place.team_id, place.scope, agent.id, at, body)
     if last is not None and at < last.at and last.scope == place.scope:
         return _answer(tx, context, incomplete=None)
@@ -103,7 +103,7 @@ def _is_admitted(
     return node_claim.admit(tx, agent.id, report.node, holders, is_connected, now)
 
 
-def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, seen: int) -> Place:
+def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, seen: datetime) -> Place:
     """Return the scope of a report; data that the agent reported before it knew its cluster moves there."""
     if report.cluster is None:
         cluster_pk = proxmox_store.cluster_of(tx, agent.id)
@@ -149,8 +149,8 @@ def _seen(
     agent: HostAgent,
     report: InventoryReport,
     decoded: Body,
-    at: int,
-    seen: int,
+    at: datetime,
+    seen: datetime,
     place: Place,
     last: Reporter | None,
 ) -> MergeContext:
@@ -167,7 +167,7 @@ def _seen(
         if is_reporter:
             scope = elect_reporter(scope, agent.id, silent_after(last, seen))
     elif place.cluster_pk is not None:
-        is_reporter = scope.speaker == agent.id and (scope.speaker_until or 0) >= seen
+        is_reporter = scope.speaker == agent.id and (scope.speaker_until or EPOCH) >= seen
     if not known or is_reporter:
         inventory_store.put_scope(tx, scope, known=known)
     active = inventory_store.active_nodes(tx, place.scope, seen, except_agent=agent.id) if place.cluster_pk else set()
@@ -201,7 +201,7 @@ def _write(tx: Tx, context: MergeContext) -> bool:
             if usage.status == "online" and context.is_authoritative_for(usage.node)
         }
         storage.drop_removed(tx, place, report.storages, online)
-    keep_since = context.now - TASK_DAYS * 86_400_000_000
+    keep_since = context.now - timedelta(days=TASK_DAYS)
     changes += task.ingest(tx, place, report.tasks, context.agent.id, context.now, context.scope.created_at, keep_since)
     _ingest_facts(tx, place, report.facts, context.agent.id, context.at)
     _compare_snapshots(tx, context)
@@ -209,13 +209,13 @@ def _write(tx: Tx, context: MergeContext) -> bool:
     return incomplete
 
 
-def _ingest_facts(tx: Tx, place: Place, facts: Sequence[Fact], agent_id: str, at: int) -> None:
+def _ingest_facts(tx: Tx, place: Place, facts: Sequence[Fact], agent_id: str, at: datetime) -> None:
     """Store the facts of a report; the last of several for one object counts. Raises ValidationFailed."""
     rows = {(line.section, line.object): _fact_row(place, line, agent_id, at) for line in facts}
     fact_store.put(tx, list(rows.values()))
 
 
-def _fact_row(place: Place, line: Fact, agent_id: str, at: int) -> fact_store.Fact:
+def _fact_row(place: Place, line: Fact, agent_id: str, at: datetime) -> fact_store.Fact:
     return fact_store.Fact(
         agent_id=agent_id,
         section=line.section,
@@ -231,11 +231,11 @@ def _fact_row(place: Place, line: Fact, agent_id: str, at: int) -> fact_store.Fa
     )
 
 
-def _fact_time(line: Fact) -> int | None:
+def _fact_time(line: Fact) -> datetime | None:
     if not line.at:
         return None
     try:
-        return micros(parse_stamp(line.at))
+        return parse_stamp(line.at)
     except ValidationFailed as error:
         raise ValidationFailed(f"facts: {line.section}: {error.message}", field="facts.at") from None
 

@@ -3,6 +3,7 @@
 import uuid
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
@@ -13,6 +14,7 @@ from nanny_ops.control.fleet import series
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.inventory import InventoryReport
 from nanny_ops.protocol.proxmox import LxcReport, NodeReport, QemuReport
 
@@ -36,9 +38,9 @@ class MergeContext:
     cluster_data: Body
     nodes: Sequence[Body]
     guests: Sequence[Body]
-    #: Time of the reading by the agent's clock, and time of receipt, in microseconds.
-    at: int
-    now: int
+    #: Time of the reading by the agent's clock, and time of receipt.
+    at: datetime
+    now: datetime
     place: Place
     scope: Scope
     last: Reporter | None
@@ -211,7 +213,7 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
     changes: list[Change] = []
     for vmid, (report, body) in reported.items():
         old = known.get(vmid)
-        if old is not None and old.reported_by != context.agent.id and (old.told_at or 0) > context.at:
+        if old is not None and old.reported_by != context.agent.id and (old.told_at or EPOCH) > context.at:
             continue  # it was migrated meanwhile, as its new node has already reported
         new = guest_row(context.place, context.agent, report, body, context.now, context.at, old)
         (fresh if old is None else changed).append(new)
@@ -225,7 +227,9 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
     return changes, _is_incomplete(context, view)
 
 
-def guest_row(place: Place, agent: HostAgent, report: GuestReport, body: Body, now: int, at: int, old: Any) -> Guest:
+def guest_row(
+    place: Place, agent: HostAgent, report: GuestReport, body: Body, now: datetime, at: datetime, old: Any
+) -> Guest:
     """Return a guest's row that replaces ``old`` if given; None in a body means unknown and keeps the old value."""
     kind = "lxc" if isinstance(report, LxcReport) else "qemu"
     same = old if old is not None and old.kind == kind else None
@@ -270,13 +274,15 @@ def of_guest(scope: Scope | None, old: Any, new: Guest, before: Body, after: Bod
     return fleet_events.of_guest(old, new, before, after) if old.gone_at is None else created
 
 
-def merge_guest_list(tx: Tx, place: Place, scope: Scope, vmids: Collection[int], at: int, now: int) -> list[Change]:
+def merge_guest_list(
+    tx: Tx, place: Place, scope: Scope, vmids: Collection[int], at: datetime, now: datetime
+) -> list[Change]:
     """Apply a complete list of a scope's guests: others are gone, unless they were reported later."""
     if scope.listed_at is not None and at < scope.listed_at:
         return []
     rows = inventory_store.guests_of(tx, place.scope, node=None, vmids=())
     listed = set(vmids)
-    lost = [row for row in rows.values() if not row.gone_at and row.vmid not in listed and (row.told_at or 0) <= at]
+    lost = [row for row in rows.values() if not row.gone_at and row.vmid not in listed and (row.told_at or EPOCH) <= at]
     returned = [row for row in rows.values() if row.gone_at and row.vmid in listed]
     inventory_store.mark_guests(tx, [row.id for row in lost], gone_at=now)
     inventory_store.mark_guests(tx, [row.id for row in returned], gone_at=None)
@@ -323,7 +329,7 @@ def _mark_unknown(tx: Tx, context: MergeContext, view: Mapping[int, Any], nodes:
 
     Also those that disappeared from the reports of an agent whose token does not see all guests.
     """
-    lost: dict[int, list[str]] = {}
+    lost: dict[datetime, list[str]] = {}
     found, adopted = [], []
     seen, hidden = _named(context), _hidden(context, view)
     for row in view.values():

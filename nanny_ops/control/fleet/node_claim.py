@@ -16,10 +16,10 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.agents.store.node_claim_store import Claim
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import data_handover
-from nanny_ops.control.fleet.data_handover import QUIET, SECOND, Machine
+from nanny_ops.control.fleet.data_handover import QUIET, Machine
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, SECOND
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 
 #: How long a holder that was silent gets its node back. After that it is the one that claims.
@@ -57,9 +57,9 @@ def admit(
     agent = agent_store.find(tx, agent_id) if holder else None
     if holder is None or agent is None:
         return True
-    claim = Claim(agent.id, agent.team_id, holder.id, node, micros(now), "waiting")
+    claim = Claim(agent.id, agent.team_id, holder.id, node, now, "waiting")
     # A daemon that was stopped before the new agent was enrolled need not be waited for.
-    has_left = (holder.last_seen or 0) <= agent.created_at and not is_connected(holder.id)
+    has_left = (holder.last_seen or EPOCH) <= agent.created_at and not is_connected(holder.id)
     is_same_host = data_handover.is_same_host(holder, agent)
     if _is_silent(holder, now, QUIET if is_same_host else OFFLINE_AFTER) or (is_same_host and has_left):
         node_claim_store.put(tx, replace(claim, state="granted"))
@@ -116,16 +116,16 @@ def _with_better_right(tx: Tx, agent_id: str, ids: Sequence[str]) -> list[Agent]
     own = found.pop(agent_id, None)
     active = [other for other in found.values() if other.status != "revoked"]
     better = [other for other in active if own is None or (other.created_at, other.id) < (own.created_at, own.id)]
-    return sorted(better, key=lambda other: -(other.last_seen or 0))
+    return sorted(better, key=lambda other: other.last_seen or EPOCH, reverse=True)
 
 
 def _review(tx: Tx, claim: Claim, now: datetime) -> Claim | None:
     """Return a claim as it stands now; None if it has ended."""
     holder = agent_store.get(tx, claim.holder_id, [claim.team_id])
-    if holder is None or (claim.state == "granted" and claim.since < micros(now - REVERSIBLE)):
+    if holder is None or (claim.state == "granted" and claim.since < now - REVERSIBLE):
         _drop(tx, claim, now)
         return None
-    if claim.state in {"waiting", "granted"} and (holder.last_seen or 0) > claim.since:
+    if claim.state in {"waiting", "granted"} and (holder.last_seen or EPOCH) > claim.since:
         return _contest(tx, claim, now)
     if claim.state == "waiting" and _is_silent(holder, now, QUIET):
         node_claim_store.put(tx, claim := replace(claim, state="granted"))
@@ -150,4 +150,4 @@ def _drop(tx: Tx, claim: Claim, now: datetime) -> None:
 
 
 def _is_silent(holder: Agent, now: datetime, seconds: int) -> bool:
-    return micros(now) - (holder.last_seen or 0) >= seconds * SECOND
+    return now - (holder.last_seen or EPOCH) >= seconds * SECOND

@@ -6,7 +6,7 @@ left a security fix uninstalled. ``patching.status_update`` writes what this mod
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from nanny_ops.control.accounts.principal import Person
@@ -19,13 +19,12 @@ from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
 from nanny_ops.patch_scripts.distribution import named, script_for
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import age_seconds, stamp_optional
 from nanny_ops.protocol.patch_report import System
 from nanny_ops.protocol.upkeep import UpkeepRow, UpkeepState
 
-DAY = 86_400_000_000
-#: Microseconds after which the result of a scan is stale.
-STALE = 7 * DAY
+#: The age from which the result of a scan is stale.
+STALE = timedelta(days=7)
 #: Maximum targets examined for one response.
 MAX_ROWS = 100_000
 NONE_PENDING = Pending(0, 0, 0)
@@ -57,7 +56,7 @@ class _Lookup:
     agents: Mapping[str, Agent]
     silent: Collection[str]
     now: datetime
-    instant: int
+    instant: datetime
     #: The version of Proxmox VE, by the ``target`` of the hosts that are nodes.
     proxmox: Mapping[str, str]
     #: The support status of each distinct system, computed once.
@@ -144,7 +143,7 @@ def page(
 def of_guests(tx: Tx, guests: Sequence[proxmox_store.Guest], now: datetime) -> dict[str, dict[str, Any]]:
     """Return the patch status of each guest for lists, by our id."""
     return {
-        key: {"upkeep": {"state": found.state, **found.brief, "looked_at": stamp_micros(found.kept.looked_at)}}
+        key: {"upkeep": {"state": found.state, **found.brief, "looked_at": stamp_optional(found.kept.looked_at)}}
         for key, found in assess(tx, (), guests, unreported(tx, guests, now), now).items()
     }
 
@@ -197,12 +196,12 @@ def _known(
     silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
     versions = selection_store.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
     proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
-    return _Lookup(kept, pending, scanners, silent, now, micros(now), proxmox)
+    return _Lookup(kept, pending, scanners, silent, now, now, proxmox)
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
     """Return the guests that no agent reports now."""
-    return reporting_agents_store.unreported_ids(tx, "guest", guests, micros(now)) | {
+    return reporting_agents_store.unreported_ids(tx, "guest", guests, now) | {
         item.id for item in guests if item.unknown_since is not None
     }
 
@@ -258,18 +257,18 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         system="" if system is None else system.name or f"{system.id} {system.version}".strip(),
         support=support.state,
         supported_until=support.day,
-        looked_at=stamp_micros(kept.looked_at),
-        age_seconds=None if kept.looked_at is None else max(0, (known.instant - kept.looked_at) // 1_000_000),
+        looked_at=stamp_optional(kept.looked_at),
+        age_seconds=None if kept.looked_at is None else age_seconds(kept.looked_at, known.instant),
         operation_id=kept.operation_id,
     )
 
 
-def _state(kept: Upkeep, waits: Pending, instant: int) -> tuple[UpkeepState, str]:
+def _state(kept: Upkeep, waits: Pending, instant: datetime) -> tuple[UpkeepState, str]:
     if kept.looked_at is None:
         return "unknown", kept.trouble or NEVER
     age = instant - kept.looked_at
     if age > STALE:
-        return "unknown", f"Last scanned {age // DAY} days ago. {kept.trouble}".strip()
+        return "unknown", f"Last scanned {age.days} days ago. {kept.trouble}".strip()
     if waits.count:
         return "pending", kept.trouble
     return "unknown" if kept.is_inconclusive else "up_to_date", kept.trouble

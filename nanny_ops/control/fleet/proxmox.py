@@ -26,7 +26,6 @@ from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Scope
 from nanny_ops.errors import Conflict, RateLimited
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
 from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
 
@@ -37,13 +36,13 @@ WIDE = ("jobs", "ha", "ceph")
 
 @dataclass(frozen=True)
 class Uptimes:
-    """The containers and nodes of a report, with their uptimes; times in microseconds."""
+    """The containers and nodes of a report, with their uptimes."""
 
     scope: str
     containers: Sequence[GuestUsage | LxcReport]
     nodes: Sequence[NodeUsage]
-    read_at: int
-    received_at: int
+    read_at: datetime
+    received_at: datetime
 
 
 #: Called in the transaction that stores the report.
@@ -54,7 +53,7 @@ def ingest_cluster(
     tx: Tx, agent: HostAgent, report: ClusterReport, body: Body, now: datetime, too_soon: RateLimited | None = None
 ) -> None:
     """Store an agent's report of its cluster, and move its earlier data there. Raises ``too_soon``."""
-    at = _begin(tx, agent, now)
+    _begin(tx, agent, now)
     _require_admitted(tx, agent)
     known = identify(tx, agent, report)
     body = body | {"cluster_id": known.cluster_id} if known else body
@@ -64,18 +63,18 @@ def ingest_cluster(
         and not _has_list_changed(tx, known.body, body, known.id, report.guests)
     ):
         raise too_soon
-    changes = write_cluster(tx, agent, report, body, at)
+    changes = write_cluster(tx, agent, report, body, now)
     joined = proxmox_store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
     if joined is None:
         return
     join(tx, agent.id, joined.id)
     place = Place(agent.team_id, joined.id, joined.id, report.cluster_name)
     if report.guests is not None:
-        changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, at), report.guests, at, at)
-    fleet_events.emit(tx, place, changes, at)
+        changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, now), report.guests, now, now)
+    fleet_events.emit(tx, place, changes, now)
 
 
-def write_cluster(tx: Tx, agent: HostAgent, report: ClusterReport, body: Body, at: int) -> list[Change]:
+def write_cluster(tx: Tx, agent: HostAgent, report: ClusterReport, body: Body, at: datetime) -> list[Change]:
     """Store a cluster; return its changes."""
     known = proxmox_store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
     before = known.body if known is not None else {}
@@ -85,7 +84,7 @@ def write_cluster(tx: Tx, agent: HostAgent, report: ClusterReport, body: Body, a
 
 
 def cluster_row(
-    agent: HostAgent, report: ClusterReport, body: Body, at: int, known: proxmox_store.Cluster | None
+    agent: HostAgent, report: ClusterReport, body: Body, at: datetime, known: proxmox_store.Cluster | None
 ) -> proxmox_store.Cluster:
     """Return a cluster's row, which keeps the id of the known one."""
     identity = known.cluster_id if known else report.cluster_id
@@ -118,7 +117,7 @@ def ingest_node(
 
     Raises ``too_soon``.
     """
-    at = _begin(tx, agent, now)
+    _begin(tx, agent, now)
     cluster_pk = proxmox_store.cluster_of(tx, agent.id)
     if cluster_pk is None:
         own = Machine(report.name, report.ip, data_handover.authority(body))
@@ -127,7 +126,7 @@ def ingest_node(
             _require_admitted(tx, agent)
         elif not node_claim.admit(tx, agent.id, report.name, holders, lambda _agent_id: False, now):
             return  # an error would undo the claim
-        data_handover.take_over(tx, agent.id, agent.team_id, own, at)
+        data_handover.take_over(tx, agent.id, agent.team_id, own, now)
     else:
         _require_admitted(tx, agent)
     scope = cluster_pk or agent.id
@@ -147,9 +146,9 @@ def ingest_node(
         pve_version=report.pve_version or (known.pve_version if known else ""),
         body=_without_guests(body),
         reported_by=agent.id,
-        created_at=known.created_at if known else at,
-        updated_at=at,
-        state_since=None if known is None else known.state_since if same else at,
+        created_at=known.created_at if known else now,
+        updated_at=now,
+        state_since=None if known is None else known.state_since if same else now,
     )
     proxmox_store.put(tx, node, known=known is not None)
     place = _place(tx, agent, cluster_pk)
@@ -157,8 +156,8 @@ def ingest_node(
         [] if known is None or same else [fleet_events.of_node("node.online" if node.online else "node.offline", node)]
     )
     if listed is not None:
-        changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, at), listed, at, at)
-    fleet_events.emit(tx, place, changes, at)
+        changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, now), listed, now, now)
+    fleet_events.emit(tx, place, changes, now)
 
 
 def ingest_guest(
@@ -174,28 +173,26 @@ def ingest_guest(
 
     Raises ``too_soon``.
     """
-    at = _begin(tx, agent, now)
+    _begin(tx, agent, now)
     _require_admitted(tx, agent)
     place = _place(tx, agent, proxmox_store.cluster_of(tx, agent.id))
     known = proxmox_store.known_guest(tx, place.scope, report.vmid)
-    fresh = inventory_merge.guest_row(place, agent, report, body, at, at, known)
+    fresh = inventory_merge.guest_row(place, agent, report, body, now, now, known)
     unchanged = known is not None and (known.kind, known.body, known.gone_at) == (fresh.kind, body, None)
     if too_soon is not None and unchanged:
         raise too_soon
     proxmox_store.put(tx, fresh, known=known is not None)
     if observe is not None and isinstance(report, LxcReport):
-        observe(tx, Uptimes(place.scope, [report], [], at, at))
+        observe(tx, Uptimes(place.scope, [report], [], now, now))
     before = known.body if known is not None else {}
     scope = inventory_store.scope(tx, place.scope)
-    fleet_events.emit(tx, place, inventory_merge.of_guest(scope, known, fresh, before, body), at)
+    fleet_events.emit(tx, place, inventory_merge.of_guest(scope, known, fresh, before, body), now)
 
 
-def _begin(tx: Tx, agent: HostAgent, now: datetime) -> int:
+def _begin(tx: Tx, agent: HostAgent, now: datetime) -> None:
     proxmox_store.lock(tx)
     require_current_team(tx, agent)
-    at = micros(now)
-    tx.execute(agent_store.SEEN, {"agent": agent.id, "seen": at})
-    return at
+    tx.execute(agent_store.SEEN, {"agent": agent.id, "seen": now})
 
 
 def _require_admitted(tx: Tx, agent: HostAgent) -> None:
@@ -208,7 +205,7 @@ def _place(tx: Tx, agent: HostAgent, cluster_pk: str | None) -> Place:
     return Place(agent.team_id, cluster_pk or agent.id, cluster_pk, name)
 
 
-def _scope(tx: Tx, place: Place, at: int) -> Scope:
+def _scope(tx: Tx, place: Place, at: datetime) -> Scope:
     """Return the row of a scope, created if missing."""
     known = inventory_store.scope(tx, place.scope)
     if known is None:

@@ -7,7 +7,7 @@ rolled up 20 minutes after its end, and again after a late reading, so that equa
 import math
 from array import array
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import series
@@ -16,9 +16,8 @@ from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.control.fleet.store.usage_store import HOUR, Day, Progress, Raw
 from nanny_ops.control.fleet.usage import COLUMNS, COUNTERS
 from nanny_ops.control.fleet.usage_summary import summarize
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, SECOND, floor
 
-SECOND = 1_000_000
 SLOT = 300 * SECOND
 DAY = 24 * HOUR
 SLOTS = DAY // SLOT
@@ -33,12 +32,17 @@ WRITE_BATCH = 100
 #: Maximum number of readings for one hour: agents of a hundred nodes, every minute.
 READINGS = 10_000
 
-Point = tuple[int, Mapping[str, float | None]]
+Point = tuple[datetime, Mapping[str, float | None]]
+
+
+def day_number(instant: datetime) -> int:
+    """Return the number of a time's day, counted from 1970 in UTC."""
+    return (instant - EPOCH).days
 
 
 def due(tx: Tx, now: datetime) -> Progress | None:
     """Return the next scope and hour to roll up, or None."""
-    return usage_store.due(tx, micros(now) - GRACE)
+    return usage_store.due(tx, now - GRACE)
 
 
 def compute(tx: Tx, progress: Progress) -> list[Day]:
@@ -46,7 +50,7 @@ def compute(tx: Tx, progress: Progress) -> list[Day]:
     start, teams = progress.done_until, (progress.team_id,)
     raw = usage_store.between(tx, progress.scope, teams, start - MAX_GAP, start + HOUR, READINGS)
     points = by_object(raw)
-    day = start // DAY
+    day = day_number(start)
     stored = usage_store.days(tx, progress.scope, teams, day) if points else {}
     rows = []
     for key, point in points.items():
@@ -58,13 +62,12 @@ def compute(tx: Tx, progress: Progress) -> list[Day]:
     return rows
 
 
-def next_hour(tx: Tx, progress: Progress, now: datetime) -> int:
+def next_hour(tx: Tx, progress: Progress, now: datetime) -> datetime:
     """Return where to continue, skipping hours without readings."""
     after = progress.done_until + HOUR
     reading = usage_store.next_reading(tx, progress.scope, after)
-    last = micros(now) - GRACE
-    last -= last % HOUR
-    return max(after, min(last, last if reading is None else reading - reading % HOUR))
+    last = floor(now - GRACE, HOUR)
+    return max(after, min(last, last if reading is None else floor(reading, HOUR)))
 
 
 def steps(rows: Sequence[Day]) -> Iterator[Sequence[Day]]:
@@ -82,13 +85,13 @@ def by_object(raw: Iterable[Raw]) -> dict[str, list[Point]]:
     return {key: sorted(points, key=lambda point: point[0]) for key, points in found.items()}
 
 
-def slots(points: Sequence[Point], since: int, until: int) -> Iterator[tuple[int, dict[str, float]]]:
+def slots(points: Sequence[Point], since: datetime, until: datetime) -> Iterator[tuple[datetime, dict[str, float]]]:
     """Yield the start of each slot that has readings, with its values; readings before ``since`` only start rates."""
-    inside: dict[int, list[dict[str, float | None]]] = {}
+    inside: dict[datetime, list[dict[str, float | None]]] = {}
     previous: Point | None = None
     for at, point in points:
         if since <= at < until:
-            inside.setdefault(at - at % SLOT, []).append({**point, **rates(previous, (at, point))})
+            inside.setdefault(floor(at, SLOT), []).append({**point, **rates(previous, (at, point))})
         previous = (at, point)
     for start, readings in sorted(inside.items()):
         yield start, _slot(readings)
@@ -96,7 +99,7 @@ def slots(points: Sequence[Point], since: int, until: int) -> Iterator[tuple[int
 
 def rates(before: Point | None, now: Point) -> dict[str, float | None]:
     """Return the rate of each counter, without those that were reset; empty if the readings are too far apart."""
-    if before is None or not 0 < now[0] - before[0] <= MAX_GAP:
+    if before is None or not timedelta() < now[0] - before[0] <= MAX_GAP:
         return {}
     seconds = (now[0] - before[0]) / SECOND
     found: dict[str, float | None] = {}
@@ -123,13 +126,13 @@ def _slot(readings: Sequence[Mapping[str, float | None]]) -> dict[str, float]:
     return found
 
 
-def _with(old: Series | None, fresh: Mapping[int, Mapping[str, float]]) -> Series:
+def _with(old: Series | None, fresh: Mapping[datetime, Mapping[str, float]]) -> Series:
     """Return a day with some slots replaced."""
     columns = {name: array("f", (NAN,)) * SLOTS for name in FIELDS}
     for name, column in (old.columns if old is not None else {}).items():
         columns[name] = array("f", column)
     for start, values in fresh.items():
-        slot = start % DAY // SLOT
+        slot = (start - EPOCH) % DAY // SLOT
         for name, column in columns.items():
             column[slot] = values.get(name, NAN)
     return Series([], columns)

@@ -7,7 +7,7 @@ order that made it. A snapshot with our prefix but without a known order is ``fo
 import uuid
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
@@ -17,18 +17,17 @@ from nanny_ops.control.fleet.snapshot_status import LAG, LastReadings, Presence
 from nanny_ops.control.fleet.store import proxmox_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.fleet.usage import guest_key
-from nanny_ops.errors import NotFound, ValidationFailed
+from nanny_ops.errors import NotFound
 from nanny_ops.protocol import snapshot as protocol
-from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, from_seconds, parse_reported, stamp_optional
 from nanny_ops.protocol.inventory import Fact
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.proxmox import LxcReport, QemuReport
 from nanny_ops.protocol.snapshot import SnapshotRow
 
-HOUR, SECOND = 3600 * 1_000_000, 1_000_000
-#: Microseconds by which a list must be newer than a removal to prove that it failed: clocks differ, lists are cached.
-LONG_LAG = 600 * SECOND
+#: The time by which a list must be newer than a removal to prove that it failed: clocks differ, lists are cached.
+LONG_LAG = timedelta(minutes=10)
 #: Days that rows of removed snapshots and backups are kept.
 KEPT_DAYS = 90
 LISTS = "guest.snapshots"
@@ -37,21 +36,21 @@ VANISHED = "Proxmox VE does not list it any more, and no order of nanny-ops remo
 
 @dataclass(frozen=True, kw_only=True)
 class Reading:
-    """The part of a report about one guest; ``at`` is when its snapshots were listed, in microseconds."""
+    """The part of a report about one guest; ``at`` is when its snapshots were listed."""
 
     vmid: int
     kind: str
     snapshots: Mapping[str, Any]
-    at: int
+    at: datetime
 
 
-def mark(tx: Tx, row: Snapshot, state: str, at: int, **more: Any) -> None:
+def mark(tx: Tx, row: Snapshot, state: str, at: datetime, **more: Any) -> None:
     """Set the state of a snapshot or backup."""
     snapshot_store.put(tx, replace(row, state=state, state_at=at, **more), known=True)
 
 
 def readings(
-    reports: Sequence[LxcReport | QemuReport], facts: Sequence[Fact], fallback: int, now: int
+    reports: Sequence[LxcReport | QemuReport], facts: Sequence[Fact], fallback: datetime, now: datetime
 ) -> Iterator[Reading]:
     """Return the guests whose snapshots a report has; ``fallback`` is their time if the facts have none."""
     lines = {line.object: line for line in facts if line.section == LISTS}
@@ -63,7 +62,7 @@ def readings(
             yield Reading(vmid=report.vmid, kind=kind, snapshots=listed, at=min(_instant(line) or fallback, now))
 
 
-def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], now: int) -> None:
+def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], now: datetime) -> None:
     """Compare the stored snapshots and backups of some guests with the lists of Proxmox VE, and update their states."""
     known = snapshot_store.of_guests(tx, place.scope, {item.vmid for item in read})
     for item in read:
@@ -95,7 +94,7 @@ def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapsh
     """Return rows as the API shows them."""
     guests, readings = snapshot_store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     clusters = proxmox_store.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
-    busy = snapshot_store.in_use(tx, rows, micros(now))
+    busy = snapshot_store.in_use(tx, rows, now)
     found = []
     for row in rows:
         guest = guests.get((row.scope, row.vmid))
@@ -109,20 +108,24 @@ def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]
     left = []
     for row in rows:
         if readings.get_presence(row, guests.get((row.scope, row.vmid))).exists is False:
-            mark(tx, row, "gone", micros(now), reason=VANISHED)
+            mark(tx, row, "gone", now, reason=VANISHED)
         else:
             left.append(row)
     return left
 
 
-def _compare(tx: Tx, row: Snapshot, read: Reading, now: int) -> None:
+def _compare(tx: Tx, row: Snapshot, read: Reading, now: datetime) -> None:
     listed = read.snapshots.get(row.name)
     if listed is None:
         # If it was listed before, that reading was older, whatever the time of this one.
-        if row.state in EXISTING_STATES and (row.seen_at or read.at > (row.made_at or row.created_at) + LAG):
+        if row.state in EXISTING_STATES and (row.seen_at or read.at - (row.made_at or row.created_at) > LAG):
             mark(tx, row, "gone", now, reason=VANISHED)
         return
-    seen = replace(row, seen_at=max(row.seen_at or 0, read.at), made_at=row.made_at or listed.at * SECOND)
+    seen = replace(
+        row,
+        seen_at=max(row.seen_at or EPOCH, read.at),
+        made_at=row.made_at or (from_seconds(listed.at) if listed.at else None),
+    )
     if row.state == "gone" or (row.state == "removed" and read.at > row.state_at + LONG_LAG):
         reason = "It was marked as gone, but Proxmox VE lists it again."
         seen = replace(
@@ -132,7 +135,7 @@ def _compare(tx: Tx, row: Snapshot, read: Reading, now: int) -> None:
         snapshot_store.put(tx, seen, known=True)
 
 
-def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now: int) -> None:
+def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now: datetime) -> None:
     """Record a snapshot that no order has reported; its description may name the order that made it."""
     made_by = protocol.maker_of(listed.description)
     creator = snapshot_store.find_creating_patch(tx, made_by, place.team_id, read.vmid) if made_by else None
@@ -157,7 +160,7 @@ def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now:
         state_at=now,
         reason=reason,
         created_at=now,
-        made_at=listed.at * SECOND or None,
+        made_at=from_seconds(listed.at) if listed.at else None,
         seen_at=read.at,
     )
     snapshot_store.put(tx, row, known=False)
@@ -172,7 +175,7 @@ def _shown(row: Snapshot, guest: Any, presence: Presence, clusters: Mapping[str,
         state=row.state,  # type: ignore[arg-type]
         there=presence.exists,
         why=" ".join(word for word in (presence.reason, row.reason) if word),
-        checked_at=stamp_micros(presence.checked_at),
+        checked_at=stamp_optional(presence.checked_at),
         age_seconds=presence.age_seconds,
         guest_id=None if guest is None else guest.id,
         guest="" if guest is None else guest.name,
@@ -185,20 +188,12 @@ def _shown(row: Snapshot, guest: Any, presence: Presence, clusters: Mapping[str,
         operation_id=row.operation_id,
         in_use=in_use,
         upid=row.upid,
-        made_at=stamp_micros(row.made_at),
-        state_at=stamp_micros(row.state_at) or "",
+        made_at=stamp_optional(row.made_at),
+        state_at=stamp_optional(row.state_at) or "",
         removed_by=row.removed_by,
-        expires_at=stamp_micros(row.expires_at),
+        expires_at=stamp_optional(row.expires_at),
     )
 
 
-def _instant(line: Fact | None) -> int | None:
-    return read_instant(line.at) if line is not None else None
-
-
-def read_instant(text: str) -> int | None:
-    """Return a time that an agent has reported, in microseconds; None if it is missing or invalid."""
-    try:
-        return micros(parse_stamp(text)) if text else None
-    except ValidationFailed:
-        return None  # record it even if the agent's time is invalid
+def _instant(line: Fact | None) -> datetime | None:
+    return parse_reported(line.at) if line is not None else None

@@ -9,22 +9,22 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.fleet.usage import guest_key
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import age_seconds, stamp_optional
 
 #: Age from which a list says nothing about the present; lists are read once an hour.
 STALE = timedelta(hours=3)
-#: Microseconds by which a list must be newer than a snapshot to prove its absence: a reading takes up to 90 s.
-LAG = 120 * 1_000_000
+#: The time by which a list must be newer than a snapshot to prove its absence: a reading takes up to 90 s.
+LAG = timedelta(minutes=2)
 #: Section of a report with the list, by kind.
 SECTIONS = {"snapshot": "guest.snapshots", "backup": "guest.backup"}
 
 
 @dataclass(frozen=True)
 class Presence:
-    """The result; ``exists`` is None if unknown. Times in microseconds."""
+    """The result; ``exists`` is None if unknown."""
 
     exists: bool | None
-    checked_at: int | None = None
+    checked_at: datetime | None = None
     age_seconds: int | None = None
     reason: str = ""
 
@@ -34,14 +34,12 @@ class LastReadings:
     """Time and state of the last readings of guests in some scopes."""
 
     lines: Mapping[str, Mapping[tuple[str, str, str], Any]]
-    now: int
+    now: datetime
 
     @classmethod
     def of(cls, tx: Tx, scopes: Collection[str], now: datetime) -> "LastReadings":
         """Load the readings of these scopes."""
-        return cls(
-            {kind: snapshot_store.section_facts(tx, scopes, section) for kind, section in SECTIONS.items()}, micros(now)
-        )
+        return cls({kind: snapshot_store.section_facts(tx, scopes, section) for kind, section in SECTIONS.items()}, now)
 
     def get_presence(self, row: Snapshot, guest: Any) -> Presence:
         """Return whether a snapshot or backup exists; ``guest`` is its guest's row, None if never reported."""
@@ -60,9 +58,9 @@ class LastReadings:
             return Presence(None, reason="" if line is None else line.reason)
         age = self._age(line.at)
         if guest.unknown_since is not None:
-            since = stamp_micros(guest.unknown_since)
+            since = stamp_optional(guest.unknown_since)
             return Presence(None, line.at, age, f"No agent has reported its guest since {since}.")
-        if line.state != "ok" or self.now - line.at > STALE // timedelta(microseconds=1):
+        if line.state != "ok" or self.now - line.at > STALE:
             reason = line.reason or f"Its guest was last checked {age // 3600} hours ago."
             return Presence(None, line.at, age, reason)
         exists = _listed(row, guest.body, line.at) if row.kind == "snapshot" else _newest(row, guest.body, line.at)
@@ -71,8 +69,8 @@ class LastReadings:
     def _from_creating_order(self, row: Snapshot, guest: Any, line: Any) -> Presence | None:
         """Return the result from the order that made it, if there was no reading since."""
         created_at = row.made_at or row.created_at
-        later = line is not None and line.at is not None and line.at > created_at + LAG
-        fresh = self.now - created_at <= STALE // timedelta(microseconds=1)
+        later = line is not None and line.at is not None and line.at - created_at > LAG
+        fresh = self.now - created_at <= STALE
         if row.state not in ("kept", "rolled_back") or later or not fresh or guest.unknown_since is not None:
             return None
         return Presence(True, created_at, self._age(created_at))
@@ -83,31 +81,31 @@ class LastReadings:
         names = (guest_key(guest.kind, guest.vmid), guest.node, "")
         return next((lines[key] for name in names if (key := (row.scope, guest.reported_by, name)) in lines), None)
 
-    def _age(self, at: int) -> int:
-        return max(0, (self.now - at) // 1_000_000)
+    def _age(self, at: datetime) -> int:
+        return age_seconds(at, self.now)
 
 
 _HIDDEN = "Only the newest backup of a guest is reported, and that is another one."
 
 
-def _listed(row: Snapshot, body: Mapping[str, Any], at: int) -> bool | None:
+def _listed(row: Snapshot, body: Mapping[str, Any], at: datetime) -> bool | None:
     listed = body.get("snapshots")
     if listed is None:
         return None
     if any(snapshot.get("name") == row.name for snapshot in listed):
         return True
     created_at = row.made_at or row.created_at
-    return False if at > created_at + LAG else None  # a list from before its creation proves nothing
+    return False if at - created_at > LAG else None  # a list from before its creation proves nothing
 
 
-def _newest(row: Snapshot, body: Mapping[str, Any], at: int) -> bool | None:
+def _newest(row: Snapshot, body: Mapping[str, Any], at: datetime) -> bool | None:
     backup = body.get("backup") or {}
     if backup.get("last_volume") == row.name:
         return True
     created_at = row.made_at or row.created_at
-    if at <= created_at + LAG:
+    if at - created_at <= LAG:
         return True
     nothing_newer = backup.get("found") is False or (
-        backup.get("found") and backup.get("last_at", 0) * 1_000_000 < created_at
+        backup.get("found") and backup.get("last_at", 0) < created_at.timestamp()
     )
     return False if nothing_newer else None

@@ -3,6 +3,7 @@
 import uuid
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import Change, Place
@@ -15,7 +16,7 @@ Rows = dict[tuple[str, str], Storage]
 FULL, NO_LONGER_FULL = 0.90, 0.85
 
 
-def ingest(tx: Tx, place: Place, reports: Iterable[StorageReport], agent_id: str, at: int) -> list[Change]:
+def ingest(tx: Tx, place: Place, reports: Iterable[StorageReport], agent_id: str, at: datetime) -> list[Change]:
     """Store reported storages; return the changes. A new storage is no change."""
     known = storage_store.of_scope(tx, place.scope)
     now = dict(known)
@@ -45,7 +46,7 @@ def _copy_shared_usage(rows: Rows, like: Storage) -> Rows:
     return {key: replace(row, full_since=like.full_since) for key, row in same.items()}
 
 
-def _row(place: Place, report: StorageReport, agent_id: str, at: int, old: Storage | None) -> Storage:
+def _row(place: Place, report: StorageReport, agent_id: str, at: datetime, old: Storage | None) -> Storage:
     new = Storage(
         id=old.id if old else f"storage-{uuid.uuid4()}",
         team_id=place.team_id,
@@ -66,7 +67,7 @@ def _row(place: Place, report: StorageReport, agent_id: str, at: int, old: Stora
     return replace(new, full_since=_full_since(new, old.full_since if old else None, at))
 
 
-def _full_since(row: Storage, before: int | None, at: int) -> int | None:
+def _full_since(row: Storage, before: datetime | None, at: datetime) -> datetime | None:
     if row.used is None or not row.total:
         return before
     part = row.used / row.total

@@ -2,29 +2,34 @@
 
 import uuid
 from collections.abc import Sequence
+from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.fleet.store import task_store
 from nanny_ops.control.fleet.store.task_store import Task
+from nanny_ops.protocol.clock import from_seconds
 from nanny_ops.protocol.inventory import TaskReport
 
 #: Kinds of tasks that are backups.
 BACKUPS = frozenset({"vzdump"})
-SECOND = 1_000_000
-#: The last second that datetime can represent, 9999-12-31T23:59:59Z; a wrong clock may report any number.
-END_OF_TIME = 253_402_300_799
 
 
 def ingest(
-    tx: Tx, place: Place, reports: Sequence[TaskReport], agent_id: str, at: int, known_since: int, keep_since: int
+    tx: Tx,
+    place: Place,
+    reports: Sequence[TaskReport],
+    agent_id: str,
+    at: datetime,
+    known_since: datetime,
+    keep_since: datetime,
 ) -> list[Change]:
     """Store new tasks; return the changes.
 
     Tasks that ended before ``known_since``, the first report of this scope, cause no event; tasks that began before
-    ``keep_since`` are not stored. Times are microseconds.
+    ``keep_since`` are not stored.
     """
-    recent = {report.upid: report for report in reports if report.start * SECOND >= keep_since}
+    recent = {report.upid: report for report in reports if from_seconds(report.start) >= keep_since}
     if not recent:
         return []
     existing = task_store.known(tx, place.scope, recent.keys())
@@ -33,7 +38,7 @@ def ingest(
     return [_failed(row) for row in rows if row.kind in BACKUPS and (row.ended_at or row.started_at) >= known_since]
 
 
-def _row(place: Place, report: TaskReport, agent_id: str, at: int) -> Task:
+def _row(place: Place, report: TaskReport, agent_id: str, at: datetime) -> Task:
     return Task(
         id=f"task-{uuid.uuid4()}",
         team_id=place.team_id,
@@ -45,15 +50,11 @@ def _row(place: Place, report: TaskReport, agent_id: str, at: int) -> Task:
         about=report.id,
         user=report.user,
         status=report.status,
-        started_at=_instant(report.start),
-        ended_at=_instant(report.end) if report.end else None,
+        started_at=from_seconds(report.start),
+        ended_at=from_seconds(report.end) if report.end else None,
         reported_by=agent_id,
         created_at=at,
     )
-
-
-def _instant(seconds: int) -> int:
-    return min(seconds, END_OF_TIME) * SECOND
 
 
 def _failed(row: Task) -> Change:

@@ -3,6 +3,7 @@
 import functools
 import zlib
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
@@ -38,7 +39,7 @@ def hours(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> b
     return series.pack(series.of_rows(rows.items(), names)) if rows else None
 
 
-def keep(tx: Tx, team_id: str, scope: str, agent_id: str, at: int, body: bytes) -> None:
+def keep(tx: Tx, team_id: str, scope: str, agent_id: str, at: datetime, body: bytes) -> None:
     """Store one reading; a repeated one is stored once. Its hour will be rolled up again."""
     part = zlib.crc32(body)
     usage_store.add(tx, usage_store.Raw(scope=scope, at=at, agent_id=agent_id, part=part, team_id=team_id, body=body))

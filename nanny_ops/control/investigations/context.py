@@ -14,7 +14,7 @@ from nanny_ops.control.fleet import fleet, history
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, selection_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import SECOND, stamp
 from nanny_ops.protocol.inventory import UNNAMED
 
 #: Events that may explain a problem, with their descriptions.
@@ -59,7 +59,7 @@ def recent_changes(tx: Tx, order: StoredOrder, now: datetime) -> list[str]:
         event
         for name in objects
         for event in event_store.page(tx, subjects, MAX_EVENTS, 0, kinds=list(CHANGES), about=name)[0]
-        if event.at >= micros(now - CHANGE_PERIOD) and _is_relevant(event.payload["record"], agent, objects)
+        if event.at >= now - CHANGE_PERIOD and _is_relevant(event.payload["record"], agent, objects)
     ]
     return [_describe(event) for event in sorted(found, key=lambda event: -event.seq)[:MAX_CHANGES]]
 
@@ -98,7 +98,7 @@ def _describe(event: event_store.Event) -> str:
         more = f"from {detail['from']} to {detail['to']}"
     else:
         more = detail.get("outcome") or ""
-    return f"{from_micros(event.at):%Y-%m-%d %H:%M} UTC {record['object']}: {CHANGES[event.kind]} {more}".rstrip()
+    return f"{event.at:%Y-%m-%d %H:%M} UTC {record['object']}: {CHANGES[event.kind]} {more}".rstrip()
 
 
 def _last_metrics(tx: Tx, agent: Agent, now: datetime) -> dict[str, Any]:
@@ -106,7 +106,7 @@ def _last_metrics(tx: Tx, agent: Agent, now: datetime) -> dict[str, Any]:
     if not readings:
         return {}
     values = json.loads(readings[0].body)
-    age = (micros(now) - readings[0].received_at) // 1_000_000
+    age = (now - readings[0].received_at) // SECOND
     return {"age_seconds": age, **{name: values[name] for name in METRICS if name in values}}
 
 
@@ -123,6 +123,6 @@ def _inventory(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> dict[st
     detail = (fleet.guest if vmid else fleet.node)(tx, viewer, resource.id, now)
     facts = {name: detail[name] for name in FACTS if detail.get(name)}
     facts |= {name: resource.body[name] for name in fleet_events.SIZES if name in resource.body}
-    facts["age_seconds"] = (micros(now) - resource.updated_at) // 1_000_000
+    facts["age_seconds"] = (now - resource.updated_at) // SECOND
     usage = history.read(tx, history.parse_query(resource, "5min", stamp(now - USAGE_PERIOD), None, now))
     return {"facts": facts, "recent_usage": usage["points"]}

@@ -21,7 +21,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.diagnosis import Diagnosis, Scope
 from nanny_ops.protocol.feature import INVESTIGATION
 from nanny_ops.protocol.inventory import UNNAMED
@@ -102,12 +102,12 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
             user_prompt=spec.issue,
             status=order.status,
             priority=spec.priority,
-            created_at=stamp(from_micros(order.created_at)),
+            created_at=stamp(order.created_at),
             scope=scope_of(order),
             target=order.target,
             vmid=str(order.vmid or ""),
             timeout_seconds=spec.timeout_seconds,
-            expires_at=stamp(from_micros(order.expires_at)),
+            expires_at=stamp(order.expires_at),
         )
 
     def to_response(self, order: StoredOrder) -> Investigation:
@@ -122,8 +122,8 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
             outcome=order.outcome,
             reason=order.reason,
             priority=spec.priority,
-            created_at=stamp(from_micros(order.created_at)),
-            updated_at=stamp(from_micros(order.updated_at)),
+            created_at=stamp(order.created_at),
+            updated_at=stamp(order.updated_at),
             resolution=result.resolution,
             diagnosis=result.diagnosis,
             actions=result.actions,
@@ -132,7 +132,7 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
             tokens=result.tokens,
             target=order.target,
             created_by=order.created_by,
-            finished_at=stamp_micros(order.finished_at),
+            finished_at=stamp_optional(order.finished_at),
         )
 
     def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[Investigation]:

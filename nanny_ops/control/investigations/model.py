@@ -20,7 +20,6 @@ from nanny_ops.control.llm.prompt import build_prompt, repair_prompt
 from nanny_ops.control.llm.provider import Completion, Prompt
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import BudgetExhausted, ModelFailed
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep
 from nanny_ops.protocol.investigation import TokenUsage
 
@@ -96,6 +95,6 @@ async def check_budgets(database: Database, settings: Settings, now: datetime, u
     limit, daily = settings.investigation_max_tokens, settings.llm_daily_tokens
     if used + needed > limit:
         raise BudgetExhausted(f"The limit of {limit} tokens was reached.")
-    midnight = micros(now.replace(hour=0, minute=0, second=0, microsecond=0))
+    midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
     if daily and await database.read(lambda tx: investigation_store.tokens_since(tx, midnight)) + needed > daily:
         raise BudgetExhausted(f"Today's budget of {daily} tokens is used up.")

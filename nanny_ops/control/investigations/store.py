@@ -1,6 +1,7 @@
 """Queries about investigations; these are operations, and their transcripts are order events."""
 
 from collections.abc import Collection
+from datetime import datetime
 
 from sqlalchemy import ColumnElement, delete, func, select
 
@@ -21,20 +22,20 @@ def running(tx: Tx) -> list[StoredOrder]:
     return _select(tx, _INVESTIGATION & _RUNNING)
 
 
-def targets_since(tx: Tx, team_id: str, created_by: str, since: int) -> set[tuple[str, str]]:
+def targets_since(tx: Tx, team_id: str, created_by: str, since: datetime) -> set[tuple[str, str]]:
     """Return agent and target of the investigations that somebody has started since a time."""
     chosen = (operations.c.team_id == team_id) & _INVESTIGATION & (operations.c.created_at > since)
     query = select(operations.c.agent_id, operations.c.target).where(chosen & (operations.c.created_by == created_by))
     return {(row.agent_id, row.target) for row in tx.connection.execute(query)}
 
 
-def patches_since(tx: Tx, outcomes: Collection[str], since: int) -> list[StoredOrder]:
+def patches_since(tx: Tx, outcomes: Collection[str], since: datetime) -> list[StoredOrder]:
     """Return the patches of all teams that have ended with one of these outcomes since a time."""
     ended = (operations.c.finished_at >= since) & operations.c.outcome.in_(outcomes)
     return _select(tx, (operations.c.kind == "patch") & ended)
 
 
-def tokens_since(tx: Tx, since: int) -> int:
+def tokens_since(tx: Tx, since: datetime) -> int:
     """Return the tokens that the orders of all teams have used since a time."""
     uses_models = operations.c.kind.in_(("investigation", "run", "generation"))
     recent = select(operations.c.id).where(uses_models & (_RUNNING | (operations.c.finished_at >= since)))

@@ -14,7 +14,7 @@ from nanny_ops.control.investigations.store import TOKENS, TRANSCRIPT
 from nanny_ops.control.orders import output
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import from_micros, micros, parse_stamp
+from nanny_ops.protocol.clock import parse_stamp
 from nanny_ops.protocol.diagnosis import Scope, StepResults
 from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationStep
 from nanny_ops.protocol.package_list import plain
@@ -50,7 +50,7 @@ class Transcript:
     @property
     def deadline(self) -> datetime:
         """Return the time from which no step is started."""
-        started = from_micros(self.order.started_at or self.order.created_at)
+        started = self.order.started_at or self.order.created_at
         return started + timedelta(seconds=investigation_kind.spec_of(self.order).timeout_seconds)
 
     @property
@@ -106,7 +106,7 @@ def read_steps(tx: Tx, person: Person, investigation_id: str, now: datetime) -> 
 def add_description(tx: Tx, transcript: Transcript, description: str, now: datetime) -> None:
     """Store the agent's description of its system."""
     transcript.description = description
-    event_store.emit(tx, transcript.order, TRANSCRIPT, {"description": description}, micros(now))
+    event_store.emit(tx, transcript.order, TRANSCRIPT, {"description": description}, now)
 
 
 def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: datetime) -> None:
@@ -116,14 +116,14 @@ def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: dateti
     if len(transcript.question) + len(note) >= MAX_ISSUE:
         raise Conflict(f"A problem and its hints may have {MAX_ISSUE} characters; shorten the hint.")
     transcript.notes.append(note)
-    event_store.emit(tx, transcript.order, TRANSCRIPT, {"note": note, "author": author}, micros(now))
+    event_store.emit(tx, transcript.order, TRANSCRIPT, {"note": note, "author": author}, now)
 
 
 def add_step(tx: Tx, transcript: Transcript, step: InvestigationStep, now: datetime) -> None:
     """Store a step; a fully refused one ends at once."""
     transcript.steps.append(step)
     progress = _progress(step, "running", step.requested.reasoning, now)
-    event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], micros(now))
+    event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], now)
     if step.permitted is None:
         add_results(tx, transcript, StepResults(), now)
 
@@ -137,12 +137,12 @@ def add_results(tx: Tx, transcript: Transcript, results: StepResults, now: datet
     )
     transcript.steps[-1] = replace(step, results=merged)
     progress = _progress(step, "ok" if step.permitted else "failed", _summary(merged), now)
-    event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], micros(now))
+    event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], now)
 
 
 def add_tokens(tx: Tx, order: StoredOrder, tokens: int, episode_id: str, now: datetime) -> None:
     """Store the token usage of a request to a model."""
-    event_store.emit(tx, order, TOKENS, {"tokens": tokens, "episode_id": episode_id}, micros(now))
+    event_store.emit(tx, order, TOKENS, {"tokens": tokens, "episode_id": episode_id}, now)
 
 
 def _progress(step: InvestigationStep, outcome: str, reason: str, now: datetime) -> tuple[str, dict[str, Any]]:

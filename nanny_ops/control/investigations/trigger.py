@@ -21,7 +21,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, TICK
 from nanny_ops.protocol.feature import INVESTIGATION
 from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
 from nanny_ops.protocol.operation import Outcome
@@ -59,11 +59,11 @@ def open_investigations(tx: Tx, agent_id: str) -> list[StoredOrder]:
 
 def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
     """Yield an investigation for each recent patch with a failed probe that has none yet."""
-    for patch in investigation_store.patches_since(tx, PROBE_OUTCOMES, micros(now - PATCH_PERIOD)):
+    for patch in investigation_store.patches_since(tx, PROBE_OUTCOMES, now - PATCH_PERIOD):
         probes = (patch_store.report_of(tx, patch.id) or {}).get("probes") or []
         failed = sorted({probe["name"] for probe in probes if probe["healthy"] is False and probe["stage"] != "before"})
         agent = agent_store.find(tx, patch.agent_id)
-        done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or 0) - 1)
+        done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or EPOCH) - TICK)
         if failed and agent and INVESTIGATION in agent.features and (agent.id, patch.target) not in done:
             issue = f"Probes failed after {patch.id} ({patch.outcome}): {', '.join(failed)}. {patch.reason}"
             request = replace(request_for(agent.id, patch.target, issue), priority="high")
@@ -76,7 +76,7 @@ def scheduled(tx: Tx, settings: Settings, now: datetime) -> Iterator[Trigger]:
     tagged = Select(kinds=["host", "lxc", "qemu"], tags=[settings.investigation_schedule_tag])
     period = int(now.timestamp() // interval.total_seconds())
     for team_id in team_store.every(tx):
-        done = investigation_store.targets_since(tx, team_id, SCHEDULE, micros(now - interval))
+        done = investigation_store.targets_since(tx, team_id, SCHEDULE, now - interval)
         for candidate in selection.choose(tx, team_id, tagged, Select(), start_stopped=False).targets:
             agent, target = candidate.agent, candidate.target
             if agent is not None and not is_silent(agent, now) and (agent.id, target) not in done:

@@ -40,7 +40,7 @@ from nanny_ops.errors import (
     UnknownAction,
     ValidationFailed,
 )
-from nanny_ops.protocol.clock import stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.enrollment import (
     Authorize,
@@ -229,7 +229,7 @@ def to_legacy(agent: Agent, now: datetime) -> dict[str, Any]:
         "os_version": "",
         "version": agent.version,
         **to_status(agent, now),
-        "created": stamp_micros(agent.created_at),
+        "created": stamp_optional(agent.created_at),
         "kernel_version": agent.kernel_version,
         "arch": "",
     }
@@ -242,7 +242,7 @@ def to_status(agent: Agent, now: datetime) -> dict[str, Any]:
     return {
         "status": agent.status,
         "health": words.get(assessed, "inactive"),
-        "last_seen": stamp_micros(agent.last_seen) or "",
+        "last_seen": stamp_optional(agent.last_seen) or "",
     }
 
 

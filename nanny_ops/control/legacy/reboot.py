@@ -17,17 +17,18 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import RebootProof
 from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import SECOND, from_micros, micros, stamp
 from nanny_ops.protocol.operation import OPEN, Ack, Outcome, Status
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.reboot import REASON_CAP
 
-#: Microseconds between an acknowledgement and the earliest start that counts: Proxmox VE reports uptimes in whole
+#: The time between an acknowledgement and the earliest start that counts: Proxmox VE reports uptimes in whole
 #: seconds and a little late, and no target restarts sooner.
-TOLERANCE = 3_000_000
+TOLERANCE = timedelta(seconds=3)
 #: How long after its deadline a reboot may still be proved.
 LATE_BOOT_GRACE = timedelta(hours=1)
-MICROSECOND = timedelta(microseconds=1)
+#: Seconds; an agent may report any number, and the start must still be a date.
+MAX_UPTIME = 10**9
 
 
 def acknowledge(tx: Tx, agent: HostAgent, reboot_id: str, now: datetime) -> leases.Reply:
@@ -52,29 +53,29 @@ def fail(tx: Tx, agent: HostAgent, reboot_id: str, error: str, now: datetime) ->
 
 def observe_uptimes(tx: Tx, uptimes: Uptimes) -> None:
     """Record which reboots the uptimes prove; the next sweep completes them."""
-    unconfirmed = reboot_store.list_unconfirmed(tx, uptimes.received_at - LATE_BOOT_GRACE // MICROSECOND, uptimes.scope)
+    unconfirmed = reboot_store.list_unconfirmed(tx, uptimes.received_at - LATE_BOOT_GRACE, uptimes.scope)
     if not unconfirmed:
         return
     guests = {f"lxc:{guest.vmid}": guest.uptime for guest in uptimes.containers if guest.status == "running"}
     hosts = {node.node: node.uptime for node in uptimes.nodes if node.status == "online"}
     for order in unconfirmed:
         uptime = guests.get(order.target) if order.vmid is not None else _of_host(tx, order, hosts)
-        if uptime and confirms_reboot(order, began := uptimes.read_at - uptime * 1_000_000):
-            order_store.change(tx, order.id, result={"began_at": began})
+        if uptime and confirms_reboot(order, began := uptimes.read_at - min(uptime, MAX_UPTIME) * SECOND):
+            order_store.change(tx, order.id, result={"began_at": micros(began)})
 
 
-def confirms_reboot(order: StoredOrder, began: int) -> bool:
+def confirms_reboot(order: StoredOrder, began: datetime) -> bool:
     """Check whether a start at this time is the ordered reboot: after the acknowledgement and before the deadline."""
     acknowledged = order.started_at
     if acknowledged is None:
         return False
-    latest = acknowledged + order.spec.timeout_seconds * 1_000_000
+    latest = acknowledged + order.spec.timeout_seconds * SECOND
     return acknowledged + TOLERANCE <= began <= latest
 
 
 def complete_confirmed(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Complete the reboots that are proved, and return them."""
-    found = reboot_store.list_unconfirmed(tx, micros(now - LATE_BOOT_GRACE))
+    found = reboot_store.list_unconfirmed(tx, now - LATE_BOOT_GRACE)
     return [
         _complete(tx, order, began, now)
         for order in found
@@ -83,7 +84,7 @@ def complete_confirmed(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 
 def _complete(tx: Tx, order: StoredOrder, began: int, now: datetime) -> StoredOrder:
-    reason = f"It runs since {stamp_micros(began)}, after the agent acknowledged the order."
+    reason = f"It runs since {stamp(from_micros(began))}, after the agent acknowledged the order."
     done = lifecycle.move(tx, order, Status.COMPLETED, now, outcome=Outcome.OK.value, reason=reason)
     leases.release(tx, done, now)
     return done

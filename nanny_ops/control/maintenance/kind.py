@@ -5,8 +5,6 @@ from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-import msgspec
-
 from nanny_ops.control.accounts import audit, request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
@@ -22,7 +20,7 @@ from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.maintenance import (
     MAX_NODES,
     Maintenance,
@@ -65,7 +63,7 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
         if node is None or not node.drained or child.spec.action in ("check", "start"):
             return ""
         moved = [guest.vmid for guest in node.guests if child.kind == "drain"]
-        other = maintenance_store.conflicting_order(tx, run.progress.scope, moved, micros(now))
+        other = maintenance_store.conflicting_order(tx, run.progress.scope, moved, now)
         if other:
             return f"The order {other} is still running in this cluster."
         return member.evaluate_gate(run, node).reason
@@ -98,8 +96,8 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
             nodes=progress.nodes,
             actions=ACTIONS.get(progress.state, []),
             created_by=order.created_by,
-            created_at=stamp(from_micros(order.created_at)),
-            finished_at=stamp_micros(order.finished_at),
+            created_at=stamp(order.created_at),
+            finished_at=stamp_optional(order.finished_at),
         )
 
 
@@ -132,8 +130,8 @@ def start(
     order = replace(
         KIND.build(request.team_id, {**asdict(request), "schedule_id": schedule_id}, person.id, now),
         status=Status.RUNNING.value,
-        started_at=micros(now),
-        result=msgspec.to_builtins(maintenance_store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
+        started_at=now,
+        result=maintenance_store.to_result(maintenance_store.Progress(nodes=_skipped_first(tx, nodes, schedule_id))),
     )
     # If the database goes back in time within the window, the same ID makes the same steps, which agents have run.
     key = f"{KIND.name}-{uuid.uuid5(uuid.NAMESPACE_URL, f'{schedule_id}/{occurrence}')}"
@@ -143,7 +141,7 @@ def start(
     _check(run)
     lifecycle.create(tx, order)
     run.emit("created")
-    wakeup_store.add(tx, order, micros(now))
+    wakeup_store.add(tx, order, now)
     return order
 
 
@@ -173,7 +171,7 @@ def set_deadline(tx: Tx, maintenance_id: str, not_after: datetime, now: datetime
     if (child := run.child()) is not None and child.status in NOT_STARTED:
         run.withdraw_child("The time limit of its maintenance was changed.")
         step.rewind(run)
-    wakeup_store.add(tx, run.save(), micros(now))
+    wakeup_store.add(tx, run.save(), now)
 
 
 def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
@@ -199,7 +197,7 @@ def _act(run: MaintenanceRun, action: MaintenanceAction, actor: str, *, force: b
     else:
         _abort(run, actor, force=force)
     audit.note(run.tx, f"maintenance.{action}", run.order.id, run.now, run.order.team_id, force=force)
-    wakeup_store.add(run.tx, run.order, micros(run.now))
+    wakeup_store.add(run.tx, run.order, run.now)
     return run.save()
 
 

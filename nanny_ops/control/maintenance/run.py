@@ -3,8 +3,6 @@
 from datetime import datetime
 from typing import Any
 
-import msgspec
-
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
@@ -12,7 +10,7 @@ from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import EPOCH, parse_stamp
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest, MaintenanceState, NodeState, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 
@@ -53,19 +51,19 @@ class MaintenanceRun:
             lifecycle.cancel(self.tx, child, reason, self.now)
             self.progress.child_id = ""
 
-    def evacuating_until(self, node: MaintenanceNode) -> int:
-        """Return until when, in microseconds, a cancelled evacuation may be finishing its migrations; else 0."""
+    def evacuating_until(self, node: MaintenanceNode) -> datetime:
+        """Return until when a cancelled evacuation may be finishing its migrations; a past time if there is none."""
         order = order_store.find(self.tx, node.orders["evacuate"]) if "evacuate" in node.orders else None
-        return (order.held_until if order else None) or 0
+        return (order.held_until if order else None) or EPOCH
 
     def go(self, node: MaintenanceNode, step: NodeStep) -> None:
         """Make a step the next one of a node."""
-        node.step, self.progress.child_id, self.progress.retry_at = step, "", 0
+        node.step, self.progress.child_id, self.progress.retry_at = step, "", EPOCH
 
     def set_state(self, state: MaintenanceState, event: str, reason: str) -> None:
         """Change the state; a cluster in which nothing is changed is released."""
         self.progress.state, self.reason = state, reason
-        self.progress.waiting_since, self.progress.retry_at, self.progress.start = None, 0, ""
+        self.progress.waiting_since, self.progress.retry_at, self.progress.start = None, EPOCH, ""
         if not any(node.drained for node in self.progress.nodes):
             self.progress.scope = ""
         self.emit(event, self.node)
@@ -82,7 +80,7 @@ class MaintenanceRun:
         node.state, node.reason, node.drained = state, reason, False
         progress = self.progress
         progress.scope, progress.child_id, progress.interrupted = "", "", []
-        progress.waiting_since, progress.retry_at, progress.start = None, 0, ""
+        progress.waiting_since, progress.retry_at, progress.start = None, EPOCH, ""
         self.emit("node_done", node, node_state=state, reason=reason)
 
     def end(self, outcome: Outcome, reason: str) -> None:
@@ -113,9 +111,7 @@ class MaintenanceRun:
 
     def save(self) -> StoredOrder:
         """Store the progress if it has changed, and return the order."""
-        result = msgspec.to_builtins(self.progress)
+        result = maintenance_store.to_result(self.progress)
         if (result, self.reason) != (self.order.result, self.order.reason):
-            self.order = lifecycle.change(
-                self.tx, self.order, result=result, reason=self.reason, updated_at=micros(self.now)
-            )
+            self.order = lifecycle.change(self.tx, self.order, result=result, reason=self.reason, updated_at=self.now)
         return self.order

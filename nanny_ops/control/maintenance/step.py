@@ -24,7 +24,7 @@ from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.drain import ClusterReading, Gate
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
@@ -102,8 +102,8 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         return None
     if run.progress.aborted_by and node.step not in RETURNING:
         run.go(node, "settle")
-    if (not_before := max(run.progress.retry_at, run.evacuating_until(node))) > micros(run.now):
-        return min(from_micros(not_before), run.now + MAX_RETRY)
+    if (not_before := max(run.progress.retry_at, run.evacuating_until(node))) > run.now:
+        return min(not_before, run.now + MAX_RETRY)
     latest = maintenance_order.latest_start(run, node)
     if latest is not None and latest <= run.now:
         if node.drained:
@@ -138,12 +138,12 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
     )
     expires = min(run.now + wait, latest or run.now + wait)
     task: maintenance_order.Task = "start" if run.progress.start == "due" else node.step
-    child = replace(maintenance_order.draft(run, node, task), expires_at=micros(expires))
+    child = replace(maintenance_order.draft(run, node, task), expires_at=expires)
     once = node.step in ("patch", "reboot")  # the other steps read, or do only what is still to be done
     child = order_service.place_step(run.tx, child, node.agent_id, run.now) if once else lifecycle.create(run.tx, child)
     run.progress.child_id = node.orders[node.step] = child.id
     node.state, node.drained = "running", node.drained or node.step == "evacuate"
-    if not run.progress.retry_at:
+    if run.progress.retry_at == EPOCH:
         run.reason = f"{node.name}: {ACTIVITY[node.step]}."
         run.emit("step", node, operation_id=child.id)
 
@@ -211,8 +211,8 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
     if not (reading := reading_of(child)):
         run.halt(node, "The agent has sent no reading of the cluster.")
         return
-    if from_micros(child.started_at or child.updated_at) < run.now - MAX_READING_AGE:
-        run.progress.waiting_since = run.progress.waiting_since or micros(run.now)
+    if (child.started_at or child.updated_at) < run.now - MAX_READING_AGE:
+        run.progress.waiting_since = run.progress.waiting_since or run.now
         _wait(run, node, "The reading of the cluster is too old.")
         return
     rebooting, allow_loss = run.request.reboot != "never", run.request.allow_quorum_loss
@@ -239,7 +239,7 @@ def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
     if not rebooted or not progress.interrupted or progress.start or (child is not None and child.status in OPEN):
         return
     if not maintenance_order.is_outdated(run, node):
-        order = replace(maintenance_order.draft(run, node, "start"), expires_at=micros(run.now + LATE_BOOT))
+        order = replace(maintenance_order.draft(run, node, "start"), expires_at=run.now + LATE_BOOT)
         progress.start, node.orders["settle"] = "tried", lifecycle.create(run.tx, order).id
 
 
@@ -294,14 +294,14 @@ def _finish_patched(run: MaintenanceRun, node: MaintenanceNode) -> None:
 def _wait(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:
     """Repeat the current step later, or halt if the maximum wait is over."""
     progress = run.progress
-    progress.waiting_since, progress.child_id, progress.start = progress.waiting_since or micros(run.now), "", ""
-    waited = run.now - from_micros(progress.waiting_since)
+    progress.waiting_since, progress.child_id, progress.start = progress.waiting_since or run.now, "", ""
+    waited = run.now - progress.waiting_since
     left = timedelta(seconds=run.request.wait_seconds) - waited
     if run.dry or left <= timedelta(0):
         run.halt(node, reason)
         return
     run.reason = f"{node.name}: waiting. {reason}"
-    progress.retry_at = micros(run.now + min(max(MIN_RETRY, waited / 2), MAX_RETRY, left))
+    progress.retry_at = run.now + min(max(MIN_RETRY, waited / 2), MAX_RETRY, left)
 
 
 def _describe(gates: list[Gate]) -> str:

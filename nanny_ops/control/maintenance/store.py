@@ -2,13 +2,17 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from typing import Literal
+from datetime import datetime
+from typing import Any, Literal
 
+import msgspec
 from sqlalchemy import bindparam, select
 
+from nanny_ops.control.db.columns import as_number, pack_times, unpack_times
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.clock import EPOCH, SECOND, TICK
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceState
 from nanny_ops.protocol.operation import OPEN
 
@@ -28,7 +32,7 @@ class Origin:
 
 @dataclass(kw_only=True)
 class Progress:
-    """The state of a maintenance; times in microseconds."""
+    """The state of a maintenance."""
 
     nodes: list[MaintenanceNode]
     state: MaintenanceState = "running"
@@ -37,8 +41,8 @@ class Progress:
     #: The order of the current step.
     child_id: str = ""
     aborted_by: str = ""
-    waiting_since: int | None = None
-    retry_at: int = 0
+    waiting_since: datetime | None = None
+    retry_at: datetime = EPOCH
     overrun: bool = False
     #: Guests that ran on the current node when its reboot was ordered.
     interrupted: list[int] = field(default_factory=list)
@@ -48,7 +52,12 @@ class Progress:
 
 def progress_of(order: StoredOrder) -> Progress:
     """Decode the progress of a maintenance."""
-    return order.result_as(Progress)
+    return msgspec.convert(unpack_times(order.result or {}, ("waiting_since", "retry_at")), Progress)
+
+
+def to_result(progress: Progress) -> dict[str, Any]:
+    """Encode the progress of a maintenance as the result of its order."""
+    return pack_times(msgspec.to_builtins(progress, builtin_types=(datetime,)))
 
 
 def open_of_team(tx: Tx, team_id: str) -> list[StoredOrder]:
@@ -73,12 +82,13 @@ def migration_seconds(tx: Tx, team_id: str, agent_id: str) -> int | None:
     """Return the longest of a node's last evacuations and restorations; None if it has had none."""
     chosen = (operations.c.team_id == team_id) & (operations.c.kind == "drain") & (operations.c.agent_id == agent_id)
     chosen &= (operations.c.outcome == "ok") & (operations.c.request["action"].as_string() != "check")
-    query = select(operations.c.finished_at - operations.c.started_at).where(chosen)
+    chosen &= operations.c.started_at.is_not(None) & operations.c.finished_at.is_not(None)
+    query = select(as_number(operations.c.finished_at) - as_number(operations.c.started_at)).where(chosen)
     spans = tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(HISTORY)).scalars()
-    return max((int(span) // 1_000_000 for span in spans if span is not None), default=None)
+    return max((span * TICK // SECOND for span in spans), default=None)
 
 
-def conflicting_order(tx: Tx, scope: str, vmids: Collection[int], now: int) -> str | None:
+def conflicting_order(tx: Tx, scope: str, vmids: Collection[int], now: datetime) -> str | None:
     """Return the ID of an order that works in one of these guests, or reboots or patches a node of the scope."""
     members = select(agents.c.id).where((agents.c.cluster_pk == scope) | (agents.c.id == scope))
     disrupts = (operations.c.kind == "reboot") | (operations.c.request["mode"].as_string() == "apply")

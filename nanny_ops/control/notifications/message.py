@@ -15,7 +15,7 @@ from nanny_ops.control.notifications import rule
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.protocol.clock import micros, parse_stamp, stamp
+from nanny_ops.protocol.clock import EPOCH, parse_stamp, stamp
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.package_list import plain
@@ -46,7 +46,7 @@ def digest(tx: Tx, event: Event) -> Notification | None:
     record = event.payload["record"]
     detail = record["detail"]
     ids = [key for key in (record["id"], *map(detail.get, ("rollout_id", "maintenance_id"))) if key]
-    since = micros(parse_stamp(detail["start"])) if detail.get("start") else 0
+    since = parse_stamp(detail["start"]) if detail.get("start") else EPOCH
     found = notification_store.child_orders(tx, event.team_id, ids, since, event.at)
     if not found and event.kind == "rollout.waiting":
         return None

@@ -145,7 +145,9 @@ def set_failing(tx: Tx, target_id: str, subject: str, *, failing: bool) -> bool:
     return failing != was_failing
 
 
-def child_orders(tx: Tx, team_id: str, parents: Collection[str], since: int, until: int) -> list[dict[str, Any]]:
+def child_orders(
+    tx: Tx, team_id: str, parents: Collection[str], since: datetime, until: datetime
+) -> list[dict[str, Any]]:
     """Return the orders of these rollouts, maintenances or schedules that were open in a period, oldest first."""
     children = union_all(
         select(operations.c.id).where(operations.c.parent_id.in_(parents)),
@@ -158,7 +160,7 @@ def child_orders(tx: Tx, team_id: str, parents: Collection[str], since: int, unt
         operations.c.team_id == team_id,
         operations.c.id.in_(children),
         operations.c.created_at <= until,
-        func.coalesce(operations.c.finished_at, since) >= since,
+        operations.c.finished_at.is_(None) | (operations.c.finished_at >= since),
     )
     return [row._asdict() for row in tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))]
 

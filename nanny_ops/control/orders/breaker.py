@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store import breaker_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agent import BreakerState
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Outcome
 
 #: Outcomes that are the node's fault and not the target's: a failing package is no reason to stop other orders.
@@ -57,7 +57,7 @@ def record_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
         failures = 1 if known is None else known.failures + 1
         reason = f"{order.outcome}: {order.reason}"[:REASON_CAP]
         opened = None if known is None else known.opened_at
-        row = breaker_store.Breaker(order.agent_id, order.team_id, failures, reason, micros(now), opened)
+        row = breaker_store.Breaker(order.agent_id, order.team_id, failures, reason, now, opened)
         breaker_store.put(tx, row, known=known is not None)
     elif known is not None:
         _close(tx, known, now, by=order.id)
@@ -67,8 +67,8 @@ def sweep(tx: Tx, rest: Pause, now: datetime) -> list[breaker_store.Breaker]:
     """Emit one event for each newly paused node, and return the nodes."""
     found = breaker_store.unannounced(tx, rest.failures, SWEEP)
     for row in found:
-        breaker_store.put(tx, replace(row, opened_at=micros(now)), known=True)
-        until = stamp(from_micros(row.failed_at) + rest.pause)
+        breaker_store.put(tx, replace(row, opened_at=now), known=True)
+        until = stamp(row.failed_at + rest.pause)
         detail = {"failures": row.failures, "reason": row.reason, "until": until}
         _emit(tx, row, "node.resting", now, **detail)
         audit.note(tx, "agent.rest", row.agent_id, now, row.team_id, failures=row.failures)
@@ -80,7 +80,7 @@ def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: dateti
     row = breaker_store.get(tx, order.agent_id) if order.placed_with else None
     if row is None or row.failures < rest.failures:
         return ""
-    until = from_micros(row.failed_at) + rest.pause
+    until = row.failed_at + rest.pause
     reason = f"Its node failed {row.failures} times in a row, last with {row.reason}"
     if now < until:
         return f"{reason}; it is paused until {stamp(until)}, unless a user resumes it."
@@ -94,8 +94,8 @@ def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Ma
         key: BreakerState(
             failures=row.failures,
             reason=row.reason,
-            until=stamp(from_micros(row.failed_at) + rest.pause),
-            trial=now >= from_micros(row.failed_at) + rest.pause,
+            until=stamp(row.failed_at + rest.pause),
+            trial=now >= row.failed_at + rest.pause,
         )
         for key, row in found.items()
         if row.failures >= rest.failures
@@ -129,4 +129,4 @@ def _emit(tx: Tx, row: breaker_store.Breaker, kind: str, now: datetime, **detail
     cluster = inventory_store.cluster_name(tx, scope)
     where = fleet_events.Place(row.team_id, scope, agent.cluster_pk, cluster)
     event = fleet_events.Change(kind, f"node/{name}", name=name, node=name, detail={"agent_id": agent.id, **detail})
-    fleet_events.emit(tx, where, [event], micros(now))
+    fleet_events.emit(tx, where, [event], now)

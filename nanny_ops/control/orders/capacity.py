@@ -18,7 +18,6 @@ from nanny_ops.control.orders.order_kind import find
 from nanny_ops.control.orders.store import capacity_store, lease_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros
 
 DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
 VOLUME = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):")
@@ -54,14 +53,14 @@ class Wait:
     bound: str
 
 
-def wait(tx: Tx, asking: StoredOrder, bounds: Bounds, now: datetime, queued_since: int) -> Wait | None:
+def wait(tx: Tx, asking: StoredOrder, bounds: Bounds, now: datetime, queued_since: datetime) -> Wait | None:
     """Return why an order must wait although its target is free; None if it may begin.
 
     On PostgreSQL this locks the cluster until the transaction ends, so that two orders cannot take the last slot.
     """
     if not find(asking.kind).limited:
         return None
-    at, scope = micros(now), capacity_store.scope_of(tx, asking.agent_id)
+    at, scope = now, capacity_store.scope_of(tx, asking.agent_id)
     lease_store.lock_target(tx, scope, "capacity")
     running = [order for order in capacity_store.running(tx, scope, asking.kind, at) if order.id != asking.id]
     on_node = [order for order in running if order.agent_id == asking.agent_id]
@@ -82,11 +81,11 @@ def wait(tx: Tx, asking: StoredOrder, bounds: Bounds, now: datetime, queued_sinc
     )
 
 
-def next_waiting(tx: Tx, ended: StoredOrder, now: datetime, queued_since: int) -> list[StoredOrder]:
+def next_waiting(tx: Tx, ended: StoredOrder, now: datetime, queued_since: datetime) -> list[StoredOrder]:
     """Return the oldest waiting orders in the cluster of an ended order, which has freed a slot."""
     if not find(ended.kind).limited:
         return []
-    scope, at = capacity_store.scope_of(tx, ended.agent_id), micros(now)
+    scope, at = capacity_store.scope_of(tx, ended.agent_id), now
     taken = {_place(order) for order in capacity_store.running(tx, scope, ended.kind, at)}
     queued = capacity_store.list_queued(tx, scope, ended.kind, at, queued_since)
     return [order for order in queued if _place(order) not in taken][:NEXT]
@@ -163,5 +162,5 @@ def _place(order: StoredOrder) -> tuple[str, str]:
     return ("" if order.vmid is not None else order.agent_id, order.target)
 
 
-def _age(order: StoredOrder) -> tuple[int, str]:
+def _age(order: StoredOrder) -> tuple[datetime, str]:
     return order.created_at, order.id

@@ -12,7 +12,6 @@ from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.support.process_metrics import ProcessMetrics
-from nanny_ops.protocol.clock import micros
 
 log = structlog.get_logger()
 #: Minimum and maximum seconds between two rounds: a burst of events costs one round, and the clock may jump.
@@ -29,18 +28,18 @@ class Driver(Worker):
         failure = "parent orders not advanced"
         super().__init__(bus, self.advance_due, failure=failure, retry=RETRY.total_seconds(), pause=MIN_SLEEP)
         self._database, self._counts, self._clock = database, counts, clock
-        self._last_round: int | None = None
+        self._last_round: datetime | None = None
 
     async def advance_due(self) -> float:
         """Advance each due order by one step; return the seconds until the next round. Raises Unavailable."""
-        first, now = await self._database.read(wakeup_store.first), micros(self._clock())
+        first, now = await self._database.read(wakeup_store.first), self._clock()
         # Times that were computed while the clock was ahead may be far away; it may have jumped back before the start.
         if first is not None and (self._last_round is None or now < self._last_round):
             await self._database.write(lambda tx: wakeup_store.make_due(tx, now))
             first = now
         self._last_round = now
         if first is None or first > now:
-            return MAX_SLEEP if first is None else min(MAX_SLEEP, (first - now) / 1_000_000)
+            return MAX_SLEEP if first is None else min(MAX_SLEEP, (first - now).total_seconds())
         for order_id, team_id in (await self._database.read(lambda tx: wakeup_store.due(tx, now))).items():
             await self._advance(order_id, team_id)
         return 0

@@ -31,7 +31,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Fenced, NannyError, RunFailed, Unavailable
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import EPOCH, SECOND, now
 
 log = structlog.get_logger()
 #: Duration of a lease and interval of renewals, in seconds.
@@ -74,7 +74,7 @@ class Executor:
     _ending: set[str] = field(default_factory=set)
     _open: list[OpenJob] | None = None
     _modules: dict[str, ModuleType] = field(default_factory=dict)
-    _started_at: int = 0
+    _started_at: datetime = EPOCH
 
     def __post_init__(self) -> None:
         """Start nothing yet."""
@@ -82,7 +82,7 @@ class Executor:
 
     def start(self) -> None:
         """Start; the store must be ready."""
-        self._started_at = micros(self.clock())
+        self._started_at = self.clock()
         self._worker.start()
 
     async def stop(self) -> None:
@@ -108,8 +108,8 @@ class Executor:
         for lost in self._tasks.keys() - held.keys() - self._ending:
             if not self._tasks[lost].cancelling():
                 self._tasks[lost].cancel()
-        at = micros(self.clock())
-        if any(abs(at - job.updated_at) >= RENEW * 1_000_000 for job in held.values()):
+        at = self.clock()
+        if any(abs(at - job.updated_at) >= RENEW * SECOND for job in held.values()):
             await self.database.write(lambda tx: job_store.change_claimed(tx, self._holder, held, updated_at=at))
         for job in self._choose(found, at):
             claim = partial(jobs.claim, seen=job, holder=self._holder, now=self.clock())
@@ -118,7 +118,7 @@ class Executor:
                 task.add_done_callback(self._on_task_done)
         return found
 
-    def _choose(self, found: Sequence[OpenJob], at: int) -> list[OpenJob]:
+    def _choose(self, found: Sequence[OpenJob], at: datetime) -> list[OpenJob]:
         running = Counter(job.kind for job in found if job.id in self._tasks)
         chosen, targets = [], set()
         for job in found:
@@ -129,12 +129,12 @@ class Executor:
                 chosen.append(job)
         return chosen
 
-    def _is_free(self, job: OpenJob, at: int) -> bool:
+    def _is_free(self, job: OpenJob, at: datetime) -> bool:
         if job.id in self._tasks:
             return False
         # SQLite serves one control plane, so a lease from before this start is that of a dead process.
         orphaned = self.database.sqlite and job.updated_at < self._started_at
-        return job.claim is None or orphaned or at - job.updated_at >= LEASE * 1_000_000
+        return job.claim is None or orphaned or at - job.updated_at >= LEASE * SECOND
 
     async def _round(self) -> float | None:
         before, self._open = self._open, await self.step()

@@ -16,7 +16,6 @@ from nanny_ops.control.orders.store.job_store import OpenJob
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Fenced, NannyError
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import OPEN, AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderRequest, OrderResult
 
@@ -74,7 +73,7 @@ class Job:
         def save(tx: Tx) -> None:
             lifecycle.change(tx, self.order, result=result)
             if event_type:
-                event_store.emit(tx, self.order, event_type, data or {}, micros(self.clock()))
+                event_store.emit(tx, self.order, event_type, data or {}, self.clock())
 
         await self.write(save)
 
@@ -92,8 +91,8 @@ def build(
         target=target,
         request=spec,
         created_by=created_by,
-        created_at=micros(now),
-        updated_at=micros(now),
+        created_at=now,
+        updated_at=now,
         expires_at=NEVER,
     )
 
@@ -107,8 +106,8 @@ def claim(tx: Tx, seen: OpenJob, holder: str, now: datetime) -> StoredOrder | No
         return None
     lease = {"claim": holder, "lease_token": order.lease_token + 1}
     if order.status == Status.RUNNING:
-        return lifecycle.change(tx, order, updated_at=micros(now), **lease)
-    order = lifecycle.move(tx, order, Status.RUNNING, now, started_at=micros(now), **lease)
+        return lifecycle.change(tx, order, updated_at=now, **lease)
+    order = lifecycle.move(tx, order, Status.RUNNING, now, started_at=now, **lease)
     _kind(order).on_start(tx, order, now)
     return order
 

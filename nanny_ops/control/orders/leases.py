@@ -23,7 +23,7 @@ from nanny_ops.control.orders.order_kind import WAITS, find
 from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Fenced, Later, LeaseHeld, TargetBusy
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, SECOND, stamp_optional
 from nanny_ops.protocol.operation import ENDED, EXCLUSIVE, MOVES, Ack, AckAnswer, Outcome, Renew, Status
 
 log = structlog.get_logger()
@@ -67,7 +67,7 @@ def acknowledge(
     """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too."""
     order = lifecycle.owned(tx, agent, order_id)
     status = Status(order.status)
-    if status in lease_store.NOT_STARTED and order.expires_at <= micros(now):
+    if status in lease_store.NOT_STARTED and order.expires_at <= now:
         expired = lifecycle.expire(tx, order, now)
         return Reply(answer=_answer(expired), ended=expired)
     if status in ENDED:
@@ -75,7 +75,7 @@ def acknowledge(
         return Reply(answer=_answer(order))
     if ack.state == "delivered":
         if Status.DELIVERED in MOVES[status]:
-            order = lifecycle.move(tx, order, Status.DELIVERED, now, delivered_at=micros(now))
+            order = lifecycle.move(tx, order, Status.DELIVERED, now, delivered_at=now)
         return Reply(answer=_answer(order))
     if status is Status.RUNNING:
         return _retry_reply(tx, order, ack.claim, now)
@@ -91,7 +91,7 @@ def acknowledge(
     return Reply(answer=_begin(tx, order, ack.claim, now))
 
 
-def adopt(tx: Tx, order: StoredOrder, claim: str, started_at: int, now: datetime) -> AckAnswer:
+def adopt(tx: Tx, order: StoredOrder, claim: str, started_at: datetime, now: datetime) -> AckAnswer:
     """Give the lease to an agent that has started an order on its own, as its signed schedule allows; idempotent."""
     if order.status in lease_store.NOT_STARTED:
         answer = _begin(tx, order, claim, now)
@@ -111,7 +111,7 @@ def renew(tx: Tx, agent: HostAgent, order_id: str, renewal: Renew, now: datetime
     if renewal.lease != order.lease_token:
         raise Fenced
     if renewal.remark != order.reason:
-        order = lifecycle.change(tx, order, reason=renewal.remark, updated_at=micros(now))
+        order = lifecycle.change(tx, order, reason=renewal.remark, updated_at=now)
         _log(tx, order, REMARK, {"remark": renewal.remark}, now)
     return _extend(tx, order, now)
 
@@ -128,10 +128,10 @@ def release(tx: Tx, order: StoredOrder, now: datetime) -> None:
         return
     order_store.change(tx, order.id, held_until=None)
     scope = lease_store.scope_of(tx, order.agent_id, order.vmid)
-    first = lease_store.waiting(tx, scope, order.target, micros(now), 0)
+    first = lease_store.waiting(tx, scope, order.target, now, EPOCH)
     more = order_capacity.next_waiting(tx, order, now, _queue_cutoff(now))
     for waiting in {item.id: item for item in (*first, *more)}.values():
-        lifecycle.announce(tx, waiting, "create", micros(now))
+        lifecycle.announce(tx, waiting, "create", now)
 
 
 def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
@@ -145,7 +145,7 @@ def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 def mark_expired(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Mark a bounded number of expired leases, each once, so that users see them; return their orders."""
-    found = lease_store.list_expired(tx, micros(now), SWEEP)
+    found = lease_store.list_expired(tx, now, SWEEP)
     for order in found:
         lifecycle.change(tx, order, silent_at=order.lease_until)
         _emit(tx, order, LAPSED, now)
@@ -159,7 +159,7 @@ def _begin(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> AckAnswer:
     # no extra time.
     unreported = not (claim or find(order.kind).reports_without_claim)
     longest = timedelta(seconds=order.spec.timeout_seconds)
-    over = micros(now + longest + (timedelta(0) if unreported else REPORT_GRACE))
+    over = now + longest + (timedelta(0) if unreported else REPORT_GRACE)
     until = over if claim or unreported else max(order.expires_at, over)
     moved = lifecycle.move(
         tx,
@@ -167,7 +167,7 @@ def _begin(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> AckAnswer:
         Status.RUNNING,
         now,
         request=order.request,
-        started_at=micros(now),
+        started_at=now,
         expires_at=until,
         held_until=over if order.kind in EXCLUSIVE else None,
         asked_at=None,
@@ -185,7 +185,7 @@ def _held_back(tx: Tx, order: StoredOrder, now: datetime) -> Reply | None:
     reason = refusal or find(order.kind).wait_reason(tx, order, now) or parent.wait_reason(tx, order, now)
     if not reason:
         return None
-    lifecycle.change(tx, order, asked_at=0, reason=WAITS + reason)
+    lifecycle.change(tx, order, asked_at=EPOCH, reason=WAITS + reason)
     return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="duplicate" if refusal else "parent")
 
 
@@ -193,7 +193,7 @@ def _busy(tx: Tx, order: StoredOrder, now: datetime) -> Reply | None:
     """Return a reply that an order must wait for its target, and queue it: the oldest goes first."""
     if order.kind not in EXCLUSIVE:
         return None
-    scope, at = lease_store.scope_of(tx, order.agent_id, order.vmid), micros(now)
+    scope, at = lease_store.scope_of(tx, order.agent_id, order.vmid), now
     lease_store.lock_target(tx, scope, order.target)
     first = lease_store.on_target(tx, scope, order.target, at)
     if first is None:
@@ -211,20 +211,20 @@ def _full(tx: Tx, order: StoredOrder, bounds: Bounds, now: datetime) -> Reply | 
     wait = order_capacity.wait(tx, order, bounds, now, _queue_cutoff(now))
     if wait is None:
         return None
-    lifecycle.change(tx, order, asked_at=micros(now), reason=WAITS + wait.reason)
+    lifecycle.change(tx, order, asked_at=now, reason=WAITS + wait.reason)
     return Reply(wait=TargetBusy(wait.reason, retry_after=wait.retry_after), bound=wait.bound)
 
 
-def _queue_cutoff(now: datetime) -> int:
-    return micros(now - timedelta(seconds=QUEUE_HOLD))
+def _queue_cutoff(now: datetime) -> datetime:
+    return now - timedelta(seconds=QUEUE_HOLD)
 
 
 def _retry_reply(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> Reply:
     if claim == (order.claim or ""):
         return Reply(answer=_extend(tx, order, now) if claim else _answer(order))
-    left = (order.lease_until or order.expires_at) - micros(now)
-    if left > 0:
-        return Reply(wait=LeaseHeld(retry_after=min(left // 1_000_000 + 1, CLAIM_RETRY)), bound="lease")
+    left = (order.lease_until or order.expires_at) - now
+    if left > timedelta():
+        return Reply(wait=LeaseHeld(retry_after=min(left // SECOND + 1, CLAIM_RETRY)), bound="lease")
     ended = lifecycle.move(
         tx, order, Status.EXPIRED, now, outcome=Outcome.UNKNOWN.value, reason=OUTCOME_UNKNOWN, silent_at=None
     )
@@ -253,7 +253,7 @@ def _answer(order: StoredOrder, *, leased: bool = False) -> AckAnswer:
 
 
 def _emit(tx: Tx, order: StoredOrder, kind: str, now: datetime) -> None:
-    _log(tx, order, kind, {"since": stamp_micros(order.silent_at or order.lease_until)}, now)
+    _log(tx, order, kind, {"since": stamp_optional(order.silent_at or order.lease_until)}, now)
     audit.note(tx, kind.replace("_", "."), order.id, now, order.team_id, agent=order.agent_id)
 
 
@@ -266,13 +266,13 @@ def _log(tx: Tx, order: StoredOrder, kind: str, more: dict[str, str | None], now
         subject=order.agent_id,
         kind=kind,
         payload={"action": "create", "record": record},
-        at=micros(now),
+        at=now,
     )
 
 
-def _lease_end(now: datetime) -> int:
-    return micros(now + timedelta(seconds=LEASE))
+def _lease_end(now: datetime) -> datetime:
+    return now + timedelta(seconds=LEASE)
 
 
-def _age(order: StoredOrder) -> tuple[int, str]:
+def _age(order: StoredOrder) -> tuple[datetime, str]:
     return order.created_at, order.id

@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Conflict, Forbidden, NotFound
-from nanny_ops.protocol.clock import from_micros, micros, stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.operation import ENDED, MOVES, OpenOperation, Outcome, Status
 from nanny_ops.protocol.realtime import Action
 
@@ -37,7 +37,7 @@ def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> 
     emit_status(tx, order)
     query_service.record_order(order.agent_id)
     announce(tx, order, "create", order.created_at, record)
-    log_audit(tx, order, "create", from_micros(order.created_at))
+    log_audit(tx, order, "create", order.created_at)
     return order
 
 
@@ -45,14 +45,14 @@ def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -
     """Change the state of an order and send it to its agent. Raises Conflict for an invalid transition."""
     if to not in MOVES[Status(order.status)]:
         raise Conflict(f"The operation is {order.status}; it cannot become {to}.", status=order.status)
-    changed = {**values, "status": to.value, "updated_at": micros(now)}
+    changed = {**values, "status": to.value, "updated_at": now}
     if to in ENDED:
         # A recovered order knows its end before its result arrives.
-        changed.setdefault("finished_at", (order.status == Status.RUNNING and order.finished_at) or micros(now))
+        changed.setdefault("finished_at", (order.status == Status.RUNNING and order.finished_at) or now)
     order_store.change(tx, order.id, **changed)
     moved = replace(order, **changed)
     emit_status(tx, moved)
-    announce(tx, moved, "update", micros(now))
+    announce(tx, moved, "update", now)
     if to in ENDED:
         log_audit(tx, moved, "end", now)
         breaker.record_result(tx, moved, now)
@@ -99,7 +99,7 @@ def emit_status(tx: Tx, order: StoredOrder) -> None:
     }
     data = {"status": status.value, "outcome": order.outcome, "reason": order.reason}
     if status is Status.RUNNING and order.silent_at is not None:
-        data["silent_since"] = stamp_micros(order.silent_at)
+        data["silent_since"] = stamp_optional(order.silent_at)
     event_store.emit(tx, order, "status", data, began.get(status, order.finished_at) or order.updated_at)
 
 
@@ -127,10 +127,10 @@ def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
     is_host = order.target == "host"
     about = f"node/{name}" if is_host else order.target.replace(":", "/")
     event = fleet_events.Change(f"{order.kind}.ended", about, name=name if is_host else "", node=name, detail=detail)
-    fleet_events.emit(tx, where, [event], micros(now))
+    fleet_events.emit(tx, where, [event], now)
 
 
-def announce(tx: Tx, order: StoredOrder, action: Action, at: int, record: dict[str, Any] | None = None) -> None:
+def announce(tx: Tx, order: StoredOrder, action: Action, at: datetime, record: dict[str, Any] | None = None) -> None:
     """Log an event that carries the order's current record; an agent is not sent an order that it placed itself."""
     if not order.agent_id or is_own(order):
         return
@@ -176,7 +176,7 @@ def count_end(counts: ProcessMetrics, order: StoredOrder) -> None:
         target=order.target,
         status=order.status,
         outcome=outcome,
-        seconds=round(((order.finished_at or began) - began) / 1_000_000, 1),
+        seconds=round(((order.finished_at or began) - began).total_seconds(), 1),
     )
 
 
@@ -191,7 +191,7 @@ def cancel(tx: Tx, order: StoredOrder, reason: str, now: datetime) -> StoredOrde
 
 def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Expire orders that have not ended in time, a bounded number at once; return them."""
-    return [expire(tx, order, now) for order in order_store.overdue(tx, micros(now), SWEEP)]
+    return [expire(tx, order, now) for order in order_store.overdue(tx, now, SWEEP)]
 
 
 def expire(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:

@@ -22,7 +22,7 @@ from nanny_ops.control.orders.store.order_store import NEVER, CommonSpec, Stored
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.operation import AckAnswer, AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResult
 from nanny_ops.protocol.realtime import ORDERS
@@ -136,8 +136,8 @@ class OrderKind(Generic[Request, Result, Response]):
             timeout_seconds=order.spec.timeout_seconds,
             spec=order.request,
             status=order.status,
-            created_at=stamp(from_micros(order.created_at)),
-            expires_at=stamp(from_micros(order.expires_at)),
+            created_at=stamp(order.created_at),
+            expires_at=stamp(order.expires_at),
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
@@ -267,17 +267,17 @@ def to_order(order: StoredOrder) -> Order:
         reason=order.reason,
         spec={name: value for name, value in order.request.items() if name not in find(order.kind).hidden},
         created_by=order.created_by,
-        created_at=stamp(from_micros(order.created_at)),
-        updated_at=stamp(from_micros(order.updated_at)),
-        expires_at=None if order.expires_at == NEVER else stamp_micros(order.expires_at),
+        created_at=stamp(order.created_at),
+        updated_at=stamp(order.updated_at),
+        expires_at=None if order.expires_at == NEVER else stamp_optional(order.expires_at),
         parent_id=order.placed_with,
         result=order.result,
-        delivered_at=stamp_micros(order.delivered_at),
-        started_at=stamp_micros(order.started_at),
-        finished_at=stamp_micros(order.finished_at),
+        delivered_at=stamp_optional(order.delivered_at),
+        started_at=stamp_optional(order.started_at),
+        finished_at=stamp_optional(order.finished_at),
         waiting_for=waiting_for(order),
-        silent_since=stamp_micros(order.silent_at) if order.status == Status.RUNNING else None,
-        holds_until=stamp_micros(order.held_until),
+        silent_since=stamp_optional(order.silent_at) if order.status == Status.RUNNING else None,
+        holds_until=stamp_optional(order.held_until),
     )
 
 

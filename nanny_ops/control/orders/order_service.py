@@ -18,7 +18,7 @@ from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import parse_stamp
 from nanny_ops.protocol.operation import GOOD, MOVES, AnyKind, Outcome, Status
 from nanny_ops.protocol.package_list import plain
 
@@ -88,9 +88,9 @@ def build(
         vmid=draft.vmid,
         script_id=draft.script_id,
         created_by=created_by,
-        created_at=micros(now),
-        updated_at=micros(now),
-        expires_at=micros(expires_at),
+        created_at=now,
+        updated_at=now,
+        expires_at=expires_at,
     )
 
 
@@ -165,7 +165,7 @@ def end(
     if order.result is not None or to not in MOVES[Status(order.status)]:
         return order, False
     if order.script_id is not None and order.started_at is not None:
-        event_store.emit_rest_of_outputs(tx, order, micros(now))
+        event_store.emit_rest_of_outputs(tx, order, now)
     ended = lifecycle.move(tx, order, to, now, outcome=outcome, reason=plain(result.reason), result=kept)
     leases.release(tx, ended, now)
     handler.on_result(tx, ended, result, now)

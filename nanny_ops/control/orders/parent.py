@@ -11,7 +11,6 @@ from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.order_kind import OrderKind, Request, Response, Verb
 from nanny_ops.control.orders.store import lease_store, order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.order import OrderResult
 
@@ -37,7 +36,7 @@ class ParentKind(OrderKind[Request, OrderResult, Response], ABC):
 
     def build(self, team_id: str, spec: dict[str, Any], created_by: str, now: datetime) -> StoredOrder:
         """Return a new order, which has no agent and does not expire; not yet stored."""
-        key, at = f"{self.name}-{uuid.uuid4()}", micros(now)
+        key, at = f"{self.name}-{uuid.uuid4()}", now
         return StoredOrder(key, team_id, "", self.name, Status.PENDING.value, "fleet", spec, created_by, at, at, NEVER)
 
 
@@ -46,7 +45,7 @@ def emit(
 ) -> None:
     """Emit an event of the fleet, such as ``rollout.ended``, about the parent order or the batch with this ID."""
     change = fleet_events.Change(event, f"{event.partition('.')[0]}/{key}", key, name, node, detail)
-    fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), [change], micros(now))
+    fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), [change], now)
 
 
 def lock(tx: Tx, team_id: str) -> None:
@@ -62,7 +61,7 @@ def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> StoredOrder |
     if parent is None or parent.status not in OPEN:
         return None
     if (next_at := _kind_of(parent).advance(tx, parent, now)) is not None:
-        wakeup_store.add(tx, parent, micros(next_at))
+        wakeup_store.add(tx, parent, next_at)
         return None
     after = order_store.find(tx, order_id)
     return after if after is not None and after.status not in OPEN else None
@@ -70,7 +69,7 @@ def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> StoredOrder |
 
 def advance_due(tx: Tx, now: datetime) -> int:
     """Advance each due order by one step, in the caller's transaction; return their number."""
-    due = wakeup_store.due(tx, micros(now))
+    due = wakeup_store.due(tx, now)
     for order_id, team_id in due.items():
         advance(tx, order_id, team_id, now)
     return len(due)
@@ -79,13 +78,13 @@ def advance_due(tx: Tx, now: datetime) -> int:
 def postpone(tx: Tx, order_id: str, team_id: str, until: datetime) -> None:
     """Replace an order's wakeups with a later one."""
     wakeup_store.clear(tx, order_id)
-    wakeup_store.add_by_id(tx, order_id, team_id, micros(until))
+    wakeup_store.add_by_id(tx, order_id, team_id, until)
 
 
 def wake_parent(tx: Tx, child: StoredOrder, now: datetime) -> None:
     """Schedule a step of an order's parent, if it has one."""
     if child.parent_id:
-        wakeup_store.add_by_id(tx, child.parent_id, child.team_id, micros(now))
+        wakeup_store.add_by_id(tx, child.parent_id, child.team_id, now)
 
 
 def wait_reason(tx: Tx, child: StoredOrder, now: datetime) -> str:

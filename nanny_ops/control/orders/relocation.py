@@ -9,7 +9,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import lifecycle, order_kind
 from nanny_ops.control.orders.store import relocation_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Outcome, Status
 
 #: Maximum number of orders in one sweep, to limit the time of the write transaction.
@@ -38,11 +37,11 @@ def _follow(tx: Tx, order: StoredOrder, node: str, agent_id: str, now: datetime)
     # This update makes the old agent drop the order; the order then belongs to the other agent.
     reason = f"The guest has moved to {node}; the order went to the agent there."
     cancelled = replace(order, status=Status.CANCELLED.value, outcome=Outcome.CANCELLED.value, reason=reason)
-    lifecycle.announce(tx, cancelled, "update", micros(now))
+    lifecycle.announce(tx, cancelled, "update", now)
     moved = {"agent_id": agent_id, "status": Status.PENDING.value, "delivered_at": None, "asked_at": None}
     request = {**order.request, "node": node} if "node" in order.request else order.request
-    changed: dict[str, Any] = {**moved, "request": request, "reason": "", "updated_at": micros(now)}
-    lifecycle.announce(tx, lifecycle.change(tx, order, **changed), "create", micros(now))
+    changed: dict[str, Any] = {**moved, "request": request, "reason": "", "updated_at": now}
+    lifecycle.announce(tx, lifecycle.change(tx, order, **changed), "create", now)
     detail = {"from": order.agent_id, "to": agent_id, "target": order.target}
     audit.note(tx, f"{order.kind}.follow", order.id, now, order.team_id, **detail)
     return cancelled

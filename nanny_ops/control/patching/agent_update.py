@@ -18,7 +18,7 @@ from nanny_ops.control.scripts.release import named
 from nanny_ops.control.scripts.store import release_store
 from nanny_ops.control.scripts.store.release_store import Release
 from nanny_ops.errors import Conflict, NotFound
-from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.realtime import UPDATE_OPERATIONS
 from nanny_ops.protocol.update import Update, UpdateRecord, UpdateRequest, UpdateResult
@@ -88,8 +88,8 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
             agent_id=order.agent_id,
             url=f"/api/releases/{spec.release_id}/archive",
             status=order.status,
-            expires_at=stamp(from_micros(order.expires_at)),
-            created_at=stamp(from_micros(order.created_at)),
+            expires_at=stamp(order.expires_at),
+            created_at=stamp(order.created_at),
             **vars(spec),
         )
 
@@ -111,11 +111,11 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
             running_version=order.result_as(Running).version,
             force=spec.force,
             created_by=order.created_by,
-            created_at=stamp(from_micros(order.created_at)),
-            updated_at=stamp(from_micros(order.updated_at)),
-            expires_at=stamp(from_micros(order.expires_at)),
-            started_at=stamp_micros(order.started_at),
-            finished_at=stamp_micros(order.finished_at),
+            created_at=stamp(order.created_at),
+            updated_at=stamp(order.updated_at),
+            expires_at=stamp(order.expires_at),
+            started_at=stamp_optional(order.started_at),
+            finished_at=stamp_optional(order.finished_at),
         )
 
 

@@ -22,7 +22,7 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.store import availability_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support import validators
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import Outcome
 
 #: Outcomes after which a target may not be serving.
@@ -64,7 +64,7 @@ class Scope:
     cluster: availability_store.ClusterState | None
     machines: dict[str, Candidate] = field(default_factory=dict)
     groups: dict[str, list[str]] = field(default_factory=dict)
-    heard_at: dict[str, int | None] = field(default_factory=dict)
+    heard_at: dict[str, datetime | None] = field(default_factory=dict)
 
 
 class Availability:
@@ -174,11 +174,11 @@ class Availability:
         if host.node not in votes or len(votes) < cluster.size:
             return Obstacle("fault", "Not all nodes of its cluster are known, so a reboot might cost quorum.")
         total = sum(own for own, _ in votes.values())
-        needed, since = total // 2 + 1, micros(self._now - REPORTED_WITHIN)
+        needed, since = total // 2 + 1, self._now - REPORTED_WITHIN
         away = {host.node} | {
             other.node
             for other in self._hosts(host)
-            if other.place in self._broken or (other.agent and (other.agent.last_seen or 0) < since)
+            if other.place in self._broken or (other.agent and (other.agent.last_seen or EPOCH) < since)
         }
         left = sum(own for node, (own, online) in votes.items() if online and node not in away)
         if not cluster.quorate:
@@ -242,7 +242,7 @@ class Availability:
         placed = {
             target.place: target.step for target in self._busy_in_rollouts if self._placed and target.state != "failed"
         }
-        return {**placed, **availability_store.targets_in_change(self._tx, self._team_id, micros(self._now))}
+        return {**placed, **availability_store.targets_in_change(self._tx, self._team_id, self._now)}
 
     @cached_property
     def _broken(self) -> set[Place]:

@@ -27,7 +27,7 @@ from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.unprotected_store import of_parents
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import EPOCH, TICK, stamp, stamp_optional
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, BatchTarget, PatchBatch, Select, Skipped
@@ -107,7 +107,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
         skipped=[asdict(skipped) for skipped in (*chosen.skipped, *refused)],
         placed=len(orders),
         created_by=person.id,
-        created_at=micros(now),
+        created_at=now,
         request_key=idempotency.name,
         request_digest=idempotency.digest,
     )
@@ -164,7 +164,7 @@ def withdraw(tx: Tx, person: Person, key: str, now: datetime, before: int = 0) -
         ended = [lifecycle.cancel(tx, item, reason, now) for item in found]
     more = len(found) == CANCEL_BATCH
     if batch.cancelled_at is None and not more:
-        batch_store.cancel(tx, batch.id, micros(now))
+        batch_store.cancel(tx, batch.id, now)
         audit.note(tx, "batch.cancel", batch.id, now, batch.team_id, cancelled=before + len(ended))
         parent.emit(tx, batch.team_id, batch.id, "batch.cancelled", {"cancelled": before + len(ended)}, now)
     return ended, more
@@ -174,7 +174,13 @@ def detail(tx: Tx, batch: Batch) -> PatchBatch:
     """Return a batch as the API shows it, with each of its targets."""
     orders = batch_store.orders(tx, batch.id)
     counted = [(item.status, item.outcome, 1) for item in orders]
-    waiting = sorted({item.reason for item in orders if Status(item.status) in OPEN and item.asked_at and item.reason})
+    waiting = sorted(
+        {
+            item.reason
+            for item in orders
+            if Status(item.status) in OPEN and (item.asked_at or EPOCH) > EPOCH and item.reason
+        }
+    )
     return replace(
         to_response(batch, counted),
         waiting=waiting,
@@ -207,8 +213,8 @@ def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) ->
         left_out=len(batch.skipped),
         summary=dict(sorted(summary.items())),
         created_by=batch.created_by,
-        created_at=stamp(from_micros(batch.created_at)),
-        cancelled_at=stamp_micros(batch.cancelled_at),
+        created_at=stamp(batch.created_at),
+        cancelled_at=stamp_optional(batch.cancelled_at),
     )
 
 
@@ -238,7 +244,7 @@ def _orders(
         else:
             named = {**draft.request, "name": target.name, "node": target.node}
             # The oldest goes first: microseconds keep the order of the selection.
-            at = draft.created_at + len(placed)
+            at = draft.created_at + len(placed) * TICK
             placed.append((target, replace(draft, batch_id=batch_id, request=named, created_at=at)))
     return placed, refused
 
@@ -249,7 +255,7 @@ def _own_guest_last(
     """Mark the orders for the control plane's guests, which wait for all older ones of the batch."""
     own = own_machine.places(tx, team_id, [target for target, _ in orders])
     last = [
-        (target, replace(item, request={**item.request, "last": True}, created_at=item.created_at + len(orders)))
+        (target, replace(item, request={**item.request, "last": True}, created_at=item.created_at + len(orders) * TICK))
         for target, item in orders
         if target.place in own
     ]

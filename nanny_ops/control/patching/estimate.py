@@ -7,7 +7,7 @@ from math import ceil
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.store import estimate_store
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND
 
 #: Scope and target, as in ``Upkeep``.
 Place = tuple[str, str]
@@ -21,11 +21,11 @@ HISTORY = timedelta(days=180)
 
 @dataclass(frozen=True)
 class Estimates:
-    """The history of a team's targets, in microseconds."""
+    """The history of a team's targets."""
 
     mode: str
-    patches: Mapping[Place, int]
-    reboots: Mapping[Place, int]
+    patches: Mapping[Place, timedelta]
+    reboots: Mapping[Place, timedelta]
 
     def patch(self, place: Place) -> int:
         """Return the seconds that a patch is expected to take."""
@@ -39,10 +39,10 @@ class Estimates:
 
 def load(tx: Tx, team_id: str, mode: str, now: datetime, agent_id: str = "") -> Estimates:
     """Read the history of a team's patches in a mode, and of its reboots; optionally of one agent only."""
-    since = micros(now - HISTORY)
+    since = now - HISTORY
     patches = estimate_store.longest(tx, team_id, "patch", mode, since, SAMPLE_SIZE, agent_id)
     return Estimates(mode, patches, estimate_store.longest(tx, team_id, "reboot", "", since, SAMPLE_SIZE, agent_id))
 
 
-def _seconds(duration: int | None, default: int) -> int:
-    return default if duration is None else max(MIN_SECONDS, ceil(duration * MARGIN / 1_000_000))
+def _seconds(duration: timedelta | None, default: int) -> int:
+    return default if duration is None else max(MIN_SECONDS, ceil(duration * MARGIN / SECOND))

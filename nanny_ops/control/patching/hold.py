@@ -21,7 +21,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.support.validators import tags
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch_order import Hold, HoldScope
 
@@ -43,7 +43,7 @@ def of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, t
         for row in rows:
             if row.scope == scope and row.object in objects[scope]:
                 found[row.package] = Hold(
-                    name=row.package, reason=row.reason, expires_at=stamp_micros(row.expires_at) or "", scope=scope
+                    name=row.package, reason=row.reason, expires_at=stamp_optional(row.expires_at) or "", scope=scope
                 )
     return list(found.values())
 
@@ -57,7 +57,7 @@ def with_holds(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, An
 def current(tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[StoredOrder]:
     """Return orders with their current holds; started or ended orders and other kinds are unchanged."""
     waiting = [order for order in found if order.kind == "patch" and Status(order.status) in NOT_STARTED]
-    rows = {team: hold_store.active(tx, team, micros(now)) for team in {order.team_id for order in waiting}}
+    rows = {team: hold_store.active(tx, team, now) for team in {order.team_id for order in waiting}}
     matched = _matched(tx, waiting, rows)
     fresh = {order.id: replace(order, request=with_holds(order.request, held)) for order, held in matched}
     return [fresh.get(order.id, order) for order in found]

@@ -18,7 +18,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, parse_stamp, stamp, stamp_micros
+from nanny_ops.protocol.clock import parse_stamp, stamp, stamp_optional
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
 from nanny_ops.protocol.patch_batch import Select
@@ -53,11 +53,11 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
         package=request.package,
         reason=request.reason,
         created_by=person.id,
-        created_at=micros(now),
+        created_at=now,
         expires_at=_expiry(request.expires_at, now),
     )
     hold_store.lock(tx, row.team_id)
-    active = hold_store.active(tx, row.team_id, micros(now))
+    active = hold_store.active(tx, row.team_id, now)
     for earlier in active:
         if IDENTITY(earlier) == IDENTITY(row):
             return earlier, False
@@ -85,7 +85,7 @@ def remove(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage:
     person.require(row.team_id, "operator", "patch")
     hold_store.lock(tx, row.team_id)
     if row.removed_at is None:
-        hold_store.remove(tx, row.id, micros(now))
+        hold_store.remove(tx, row.id, now)
         _emit(tx, row, "remove", now)
     return visible(tx, person, key)
 
@@ -121,7 +121,7 @@ def _package_hint(tx: Tx, row: HeldPackage) -> str:
 
 def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -> PackageException:
     """Return an exception as the API shows it; ``reached`` only after a change."""
-    expired = row.expires_at is not None and row.expires_at <= micros(now)
+    expired = row.expires_at is not None and row.expires_at <= now
     named = {field: "" for field in OBJECTS.values() if field}
     if field := OBJECTS[_scope(row)]:
         named[field] = row.object
@@ -132,9 +132,9 @@ def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -
         scope=_scope(row),
         **named,
         created_by=row.created_by,
-        created_at=stamp(from_micros(row.created_at)),
-        expires_at=stamp_micros(row.expires_at),
-        removed_at=stamp_micros(row.removed_at),
+        created_at=stamp(row.created_at),
+        expires_at=stamp_optional(row.expires_at),
+        removed_at=stamp_optional(row.removed_at),
         active=not expired and row.removed_at is None,
         reaches=None if reached is None else reached.waiting,
         unreached=[] if reached is None else reached.running,
@@ -177,7 +177,7 @@ def _object(request: ExceptionRequest) -> str:
     return named.lower() if field == "tag" else named
 
 
-def _expiry(text: str, now: datetime) -> int | None:
+def _expiry(text: str, now: datetime) -> datetime | None:
     if not text:
         return None
     try:
@@ -186,7 +186,7 @@ def _expiry(text: str, now: datetime) -> int | None:
         raise ValidationFailed(f"expires_at: {error.message}", field="expires_at") from None
     if at <= now:
         raise ValidationFailed("expires_at must be in the future.", field="expires_at")
-    return micros(at)
+    return at
 
 
 def _emit(tx: Tx, row: HeldPackage, verb: str, now: datetime) -> None:
@@ -196,7 +196,7 @@ def _emit(tx: Tx, row: HeldPackage, verb: str, now: datetime) -> None:
     event = fleet_events.Change(
         kind, f"package/{row.package}", row.id, row.package, detail={**detail, "by": tx.caller.id}
     )
-    fleet_events.emit(tx, fleet_events.Place(row.team_id, "", None, ""), [event], micros(now))
+    fleet_events.emit(tx, fleet_events.Place(row.team_id, "", None, ""), [event], now)
 
 
 def _unreached(order: StoredOrder) -> UnaffectedOrder:

@@ -13,6 +13,7 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import RebootSpec
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import Status
 
 #: An agent reports its kernel at its start, but that reading may arrive after the result of the reboot.
@@ -30,7 +31,7 @@ def verify(agent: Agent, reboot: StoredOrder | None) -> tuple[Literal["ok", "unk
     """Return whether a host runs the expected kernel after a reboot, and why not."""
     if reboot is None or (wanted := reboot.request_as(RebootSpec).kernel) in (None, agent.kernel_version):
         return "ok", ""
-    if (agent.last_seen or 0) < (reboot.finished_at or 0) + REPORTED_WITHIN // timedelta(microseconds=1):
+    if (agent.last_seen or EPOCH) < (reboot.finished_at or EPOCH) + REPORTED_WITHIN:
         return "unknown", f"It has not reported the kernel {wanted} yet."
     return "failed", f"After its reboot it runs the kernel {agent.kernel_version or '?'}, not {wanted}. {REMEDY}"
 

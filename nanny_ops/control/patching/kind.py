@@ -34,7 +34,7 @@ from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol import patch_report
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,
@@ -74,7 +74,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         options.check(tx, request, target.name, agent.team_id)
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
-        held = hold.of(hold_store.active(tx, agent.team_id, micros(now)), agent, place, target.name)
+        held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
         spec = _without(
@@ -102,8 +102,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             target=order.target,
             dry_run_probes=spec.dry_run_probes,
             **spec.shown(),
-            expires_at=stamp(from_micros(order.expires_at)),
-            created_at=stamp(from_micros(order.created_at)),
+            expires_at=stamp(order.expires_at),
+            created_at=stamp(order.created_at),
             status=order.status,
         )
 
@@ -135,7 +135,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def wait_reason(self, tx: Tx, order: StoredOrder, now: datetime) -> str:
         """Hold the patch of the control plane's own guest back until the rest of its batch is done."""
-        if order.request_as(PatchSpec).last and batch_store.has_work_before(tx, order, micros(now - FETCHED_WITHIN)):
+        if order.request_as(PatchSpec).last and batch_store.has_work_before(tx, order, now - FETCHED_WITHIN):
             return "The control plane runs in this guest, so the rest of its batch comes first."
         return ""
 
@@ -155,7 +155,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
         """Emit a last line of output that has no newline, such as a prompt."""
         if order.started_at is not None:
-            event_store.emit_rest_of_outputs(tx, order, micros(now))
+            event_store.emit_rest_of_outputs(tx, order, now)
         return super().on_expiry(tx, order, now)
 
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
@@ -209,15 +209,15 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         created_by=order.created_by,
         as_shown=spec.as_shown,
         batch_id=order.placed_with,
-        created_at=stamp(from_micros(order.created_at)),
-        updated_at=stamp(from_micros(order.updated_at)),
-        expires_at=stamp(from_micros(order.expires_at)),
-        delivered_at=stamp_micros(order.delivered_at),
-        started_at=stamp_micros(order.started_at),
-        finished_at=stamp_micros(order.finished_at),
+        created_at=stamp(order.created_at),
+        updated_at=stamp(order.updated_at),
+        expires_at=stamp(order.expires_at),
+        delivered_at=stamp_optional(order.delivered_at),
+        started_at=stamp_optional(order.started_at),
+        finished_at=stamp_optional(order.finished_at),
         waiting_for=waiting_for(order),
-        silent_since=stamp_micros(order.silent_at) if order.status == Status.RUNNING else None,
-        holds_until=stamp_micros(order.held_until),
+        silent_since=stamp_optional(order.silent_at) if order.status == Status.RUNNING else None,
+        holds_until=stamp_optional(order.held_until),
         duration=result.duration,
         exit_code=result.exit_code,
         stdout_truncated=result.stdout_truncated,
@@ -226,7 +226,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         unprotected=result.unprotected,
         history=result.history,
         package_list=packages,
-        outputs_dropped_at=stamp_micros(order.outputs_dropped_at),
+        outputs_dropped_at=stamp_optional(order.outputs_dropped_at),
     )
 
 

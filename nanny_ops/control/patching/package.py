@@ -15,7 +15,7 @@ from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import age_seconds, stamp_optional
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
@@ -78,7 +78,7 @@ def remember(
         settled = [
             row for name, row in before.items() if not (name in listed or name in rows or first_match(name, excluded))
         ]
-        package_store.mark_up_to_date(tx, order.agent_id, order.target, settled, order.id, micros(now))
+        package_store.mark_up_to_date(tx, order.agent_id, order.target, settled, order.id, now)
 
 
 def describe_left(tx: Tx, agent_id: str, target: str) -> str:
@@ -181,8 +181,8 @@ def _to_response(row: package_store.PackageOnTarget, now: datetime) -> dict[str,
         "guest_name": row.guest_name,
         "vmid": row.vmid,
         "operation_id": row.operation_id,
-        "seen_at": stamp_micros(row.seen_at),
-        "freshness_seconds": max(0, (micros(now) - row.seen_at) // 1_000_000),
+        "seen_at": stamp_optional(row.seen_at),
+        "freshness_seconds": age_seconds(row.seen_at, now),
         "stale": row.status == "revoked" or health(row.last_seen, now) in {"offline", "unknown"},
     }
 
@@ -199,7 +199,7 @@ def _row(
         candidate=change.version,
         security=None if installed else change.security,
         operation_id=order.id,
-        seen_at=micros(now),
+        seen_at=now,
         left_because=left_because,
     )
 

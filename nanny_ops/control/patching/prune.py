@@ -6,7 +6,7 @@ and where no agent can remove it.
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import msgspec
@@ -26,7 +26,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.feature import PRUNE
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.prune import (
@@ -45,7 +45,6 @@ from nanny_ops.protocol.realtime import PRUNE_OPERATIONS
 
 #: Maximum snapshots examined for one request, and maximum orders that it may create.
 MAX_ROWS, MAX_ORDERS = 100_000, 500
-HOUR = 3600 * 1_000_000
 #: The new state of a snapshot by the outcome of its removal; other outcomes leave it unchanged.
 STATE_BY_RESULT = {"removed": "removed", "gone": "gone"}
 
@@ -98,8 +97,8 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
             snapshots=spec.snapshots,
             status=order.status,
             timeout_seconds=spec.timeout_seconds,
-            expires_at=stamp(from_micros(order.expires_at)),
-            created_at=stamp(from_micros(order.created_at)),
+            expires_at=stamp(order.expires_at),
+            created_at=stamp(order.created_at),
         )
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
@@ -122,11 +121,11 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
             snapshots=[snapshot.name for snapshot in spec.snapshots],
             removals=order.result_as(Removed).removals,
             created_by=order.created_by,
-            created_at=stamp(from_micros(order.created_at)),
-            updated_at=stamp(from_micros(order.updated_at)),
-            expires_at=stamp(from_micros(order.expires_at)),
-            started_at=stamp_micros(order.started_at),
-            finished_at=stamp_micros(order.finished_at),
+            created_at=stamp(order.created_at),
+            updated_at=stamp(order.updated_at),
+            expires_at=stamp(order.expires_at),
+            started_at=stamp_optional(order.started_at),
+            finished_at=stamp_optional(order.finished_at),
         )
 
 
@@ -162,8 +161,8 @@ def place(
         states=EXISTING_STATES,
     )
     found, _ = snapshot_store.page(tx, teams, wanted, MAX_ROWS, 0)
-    to_remove = _to_remove(found, keep, hours, micros(now))
-    until = micros(order_service.parse_expiry(request.expires_at, now, KIND.lifetime))
+    to_remove = _to_remove(found, keep, hours, now)
+    until = order_service.parse_expiry(request.expires_at, now, KIND.lifetime)
     created, skipped = _orders(tx, to_remove, person.id, until, now)
     if len(created) > MAX_ORDERS:
         raise ValidationFailed(
@@ -180,15 +179,15 @@ def place(
 
 def is_due(tx: Tx, now: datetime) -> bool:
     """Return whether any snapshot has expired."""
-    return bool(snapshot_store.expired(tx, micros(now), 1))
+    return bool(snapshot_store.expired(tx, now, 1))
 
 
 def sweep(tx: Tx, now: datetime, limit: int = 50) -> list[StoredOrder]:
     """Order the removal of expired snapshots; those that cannot be removed are retried a day later."""
-    due = snapshot_store.expired(tx, micros(now), limit)
+    due = snapshot_store.expired(tx, now, limit)
     for row in due:
-        snapshot_store.put(tx, replace(row, expires_at=micros(now + KIND.lifetime)), known=True)
-    orders, skipped = _orders(tx, due, KIND.name, micros(now + KIND.lifetime), now)
+        snapshot_store.put(tx, replace(row, expires_at=now + KIND.lifetime), known=True)
+    orders, skipped = _orders(tx, due, KIND.name, now + KIND.lifetime, now)
     reasons = {snapshot.snapshot_id: snapshot.reason for snapshot in skipped}
     for row in due:
         if row.id in reasons and (found := snapshot_store.find(tx, row.id, [row.team_id])) is not None:
@@ -213,13 +212,13 @@ def _require_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
         raise NotFound(f"There is no cluster '{request.cluster}'.")
 
 
-def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, now: int) -> list[Snapshot]:
+def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, now: datetime) -> list[Snapshot]:
     """Return snapshots that are too old or beyond the number to keep per guest; foreign ones count only by age."""
     to_remove: list[Snapshot] = []
     counted: dict[tuple[str, int], int] = {}
     for row in found:  # the newest first
         place = (row.scope, row.vmid)
-        old = hours is not None and now - (row.made_at or row.created_at) > hours * HOUR
+        old = hours is not None and now - (row.made_at or row.created_at) > timedelta(hours=hours)
         if row.state in MANAGED_STATES:
             counted[place] = counted.get(place, 0) + 1
             old = old or (keep is not None and counted[place] > keep)
@@ -229,7 +228,7 @@ def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, n
 
 
 def _orders(
-    tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: int, now: datetime
+    tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: datetime, now: datetime
 ) -> tuple[list[StoredOrder], list[KeptSnapshot]]:
     """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""
     choice = _Choice.of(tx, to_remove, now)
@@ -264,7 +263,7 @@ class _Choice:
         return cls(
             guests=snapshot_store.guests_of(tx, to_remove),
             readings=LastReadings.of(tx, {row.scope for row in to_remove}, now),
-            busy=snapshot_store.in_use(tx, to_remove, micros(now)),
+            busy=snapshot_store.in_use(tx, to_remove, now),
             reporting=reporting,
             agents=agent_store.get_many(tx, set(reporting.values())),
         )
@@ -299,7 +298,7 @@ class _Choice:
         return "", ""
 
     def order(
-        self, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: int, now: datetime
+        self, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: datetime, now: datetime
     ) -> StoredOrder:
         """Return the order that removes some snapshots of a guest."""
         guest, agent = self.guests[place], self.agent(snapshots[0])
@@ -307,9 +306,7 @@ class _Choice:
         named = [{"name": row.name, "operation_id": row.operation_id} for row in snapshots]
         spec = {"snapshots": named, "timeout_seconds": DEFAULT_TIMEOUT, "name": guest.name, "node": guest.node}
         created = Draft(target=f"{guest.kind}:{guest.vmid}", vmid=guest.vmid, spec=spec)
-        return replace(
-            order_service.build(KIND.name, agent, created, actor, from_micros(until), now), team_id=snapshots[0].team_id
-        )
+        return replace(order_service.build(KIND.name, agent, created, actor, until, now), team_id=snapshots[0].team_id)
 
 
 def _plain(result: PruneResult) -> list[Removal]:
@@ -330,6 +327,6 @@ def _store_outcomes(tx: Tx, order: StoredOrder, removals: Iterable[Removal], now
             continue
         if removal.outcome in STATE_BY_RESULT:
             by = order.id if removal.outcome == "removed" else None
-            snapshot.mark(tx, row, STATE_BY_RESULT[removal.outcome], micros(now), removed_by=by, reason=removal.reason)
+            snapshot.mark(tx, row, STATE_BY_RESULT[removal.outcome], now, removed_by=by, reason=removal.reason)
         else:
             snapshot_store.put(tx, replace(row, reason=removal.reason), known=True)

@@ -23,7 +23,7 @@ from nanny_ops.control.patching import kernel
 from nanny_ops.control.patching.spec import RebootProof, RebootSpec
 from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.feature import REBOOT
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.package_list import plain
@@ -83,13 +83,13 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
             vmid=str(order.vmid or ""),
             target=order.target,
-            expires_at=stamp(from_micros(order.expires_at)),
+            expires_at=stamp(order.expires_at),
             reason=spec.reason,
-            requested_at=stamp(from_micros(order.created_at)),
+            requested_at=stamp(order.created_at),
             status=order.status,
             timeout_seconds=spec.timeout_seconds,
-            acknowledged_at=stamp_micros(order.started_at) or "",
-            completed_at=stamp_micros(order.finished_at) or "",
+            acknowledged_at=stamp_optional(order.started_at) or "",
+            completed_at=stamp_optional(order.finished_at) or "",
             error_message=order.reason,
             keep_quorum=spec.keep_quorum,
             allow_quorum_loss=spec.allow_quorum_loss,
@@ -116,11 +116,11 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             explanation=order.reason,
             timeout_seconds=spec.timeout_seconds,
             created_by=order.created_by,
-            created_at=stamp(from_micros(order.created_at)),
-            updated_at=stamp(from_micros(order.updated_at)),
-            expires_at=stamp(from_micros(order.expires_at)),
-            acknowledged_at=stamp_micros(order.started_at),
-            finished_at=stamp_micros(order.finished_at),
+            created_at=stamp(order.created_at),
+            updated_at=stamp(order.updated_at),
+            expires_at=stamp(order.expires_at),
+            acknowledged_at=stamp_optional(order.started_at),
+            finished_at=stamp_optional(order.finished_at),
             before=proof.before,
             after=proof.after,
             force=spec.force,

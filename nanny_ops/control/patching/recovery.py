@@ -20,7 +20,7 @@ from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import EPOCH, parse_stamp
 from nanny_ops.protocol.operation import MOVES, AckAnswer, Kind, Status
 from nanny_ops.protocol.order import MAX_TIMEOUT
 from nanny_ops.protocol.recovery import KnownOrders, RecoveredOrder
@@ -39,7 +39,7 @@ def find_lost(tx: Tx, agent: HostAgent, known: KnownOrders, keep_days: int, now:
     changed = {key: _instant("orders", at, now) for key, at in known.orders.items() if _ID.fullmatch(key)}
     found = order_store.get_many(tx, changed)
     # An order ends here before its agent notes that.
-    since = micros(now - timedelta(days=keep_days) + timedelta(hours=1)) if keep_days else 0
+    since = now - timedelta(days=keep_days) + timedelta(hours=1) if keep_days else EPOCH
     return [key for key, at in changed.items() if (_awaits_result(found[key], agent) if key in found else at > since)]
 
 
@@ -65,7 +65,7 @@ def _awaits_result(order: StoredOrder, agent: HostAgent) -> bool:
 
 
 def _rebuild(
-    tx: Tx, caller: HostAgent, order_id: str, record: dict[str, Any], started_at: int, now: datetime
+    tx: Tx, caller: HostAgent, order_id: str, record: dict[str, Any], started_at: datetime, now: datetime
 ) -> StoredOrder:
     if (agent := agent_store.find(tx, caller.id)) is None:
         raise NotFound(f"There is no agent '{caller.id}'.")
@@ -93,8 +93,8 @@ def _draft(kind: str, record: dict[str, Any]) -> Draft:
     return Draft(target=target[0], vmid=int(target[1]) if target[1] else None, spec=spec, script_id=script_id or None)
 
 
-def _instant(field: str, text: str, now: datetime) -> int:
+def _instant(field: str, text: str, now: datetime) -> datetime:
     try:
-        return micros(min(parse_stamp(text), now))
+        return min(parse_stamp(text), now)
     except ValidationFailed as error:
         raise ValidationFailed(f"{field}: {error.message}", field=field) from None

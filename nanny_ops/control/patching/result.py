@@ -18,8 +18,8 @@ from nanny_ops.control.patching import package, snapshot_update, status_update, 
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.errors import Conflict, NotFound, OperationMismatch, ValidationFailed
-from nanny_ops.protocol.clock import micros, parse_stamp, stamp_micros
+from nanny_ops.errors import Conflict, NotFound, OperationMismatch
+from nanny_ops.protocol.clock import parse_reported, stamp_optional
 from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
@@ -86,7 +86,7 @@ def report_steps(tx: Tx, agent: HostAgent, order_id: str, steps: Sequence[Step],
 
 def report_output(tx: Tx, agent: HostAgent, order_id: str, stream: str, size: int, now: datetime) -> None:
     """Log that an output has grown to ``size`` final bytes. Raises NotFound, Forbidden."""
-    event_store.emit_output(tx, with_script(tx, agent, order_id), stream, size, micros(now))
+    event_store.emit_output(tx, with_script(tx, agent, order_id), stream, size, now)
 
 
 def _emit_rest(
@@ -100,7 +100,7 @@ def _emit_rest(
     _emit_steps(tx, order, [*steps[:script], *begun], known, now)
     for stream, output in outputs.items():
         if output.size:
-            event_store.emit_output(tx, order, stream, output.size, micros(now), earlier=output.earlier)
+            event_store.emit_output(tx, order, stream, output.size, now, earlier=output.earlier)
     _emit_steps(tx, order, steps, known, now)
 
 
@@ -121,7 +121,7 @@ def _emit_steps(tx: Tx, order: StoredOrder, steps: Sequence[Step], known: dict[i
         if step.outcome != RUNNING:
             step_data |= {"reason": plain(step.reason), "duration_ms": step.duration_ms}
         found.append((STEP, step_data))
-    event_store.emit_all(tx, order, found, micros(now))
+    event_store.emit_all(tx, order, found, now)
 
 
 def identity_fields(order: StoredOrder, metadata: ResultMetadata) -> bytes:
@@ -218,10 +218,10 @@ def verdict(order: StoredOrder, metadata: ResultMetadata) -> tuple[Status, Outco
 def _end(tx: Tx, order: StoredOrder, to: Status, metadata: ResultMetadata, now: datetime, **values: Any) -> StoredOrder:
     values["outputs_dropped_at"] = None
     if order.started_at is None:
-        values["started_at"] = _instant(metadata.started_at)
+        values["started_at"] = parse_reported(metadata.started_at)  # an invalid one must not cost the result
     if to != order.status:
         return lifecycle.move(tx, order, to, now, **values)
-    return lifecycle.change(tx, order, updated_at=micros(now), **values)
+    return lifecycle.change(tx, order, updated_at=now, **values)
 
 
 def _kept(order: StoredOrder, metadata: ResultMetadata, receipt: str) -> dict[str, Any]:
@@ -241,14 +241,7 @@ def _history(order: StoredOrder) -> list[dict[str, Any]]:
     if order.outcome is None:
         return []
     past = {"status": order.status, "outcome": order.outcome, "reason": order.reason}
-    return [{**past, "at": stamp_micros(order.finished_at)}]
-
-
-def _instant(text: str) -> int | None:
-    try:
-        return micros(parse_stamp(text)) if text else None
-    except ValidationFailed:
-        return None  # an invalid start time must not cost the result
+    return [{**past, "at": stamp_optional(order.finished_at)}]
 
 
 def _plain(change: PackageChange) -> PackageChange:

@@ -23,7 +23,7 @@ from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import EPOCH, stamp
 from nanny_ops.protocol.feature import QEMU
 from nanny_ops.protocol.patch import PatchRequest
 
@@ -71,16 +71,16 @@ def place(tx: Tx, due: Iterable[Target], now: datetime) -> list[StoredOrder]:
 
 def due_at(target: Target, kept: Upkeep | None, interval: timedelta) -> datetime:
     """Return when a target's scan is due; each target has its own offset, which spreads the load."""
-    tried = 0 if kept is None else max(kept.looked_at or 0, kept.tried_at or 0)
+    tried = EPOCH if kept is None else max(kept.looked_at or EPOCH, kept.tried_at or EPOCH)
     share = int.from_bytes(hashlib.sha256(f"{target.scope} {target.key}".encode()).digest()[:4]) / 2**32
-    if not tried:
-        return from_micros(target.agent.created_at) + FIRST + SPREAD * share
-    return from_micros(tried) + interval * (0.9 + 0.1 * share)
+    if tried == EPOCH:
+        return target.agent.created_at + FIRST + SPREAD * share
+    return tried + interval * (0.9 + 0.1 * share)
 
 
 def _is_lost(kept: Upkeep | None, scanners: Mapping[str, Agent], now: datetime) -> bool:
     """Return whether the target's last scan succeeded and its agent has gone silent since."""
-    if kept is None or (kept.tried_at or 0) > (kept.looked_at or 0):
+    if kept is None or (kept.tried_at or EPOCH) > (kept.looked_at or EPOCH):
         return False
     scanner = patch_status.scanned_by(kept, scanners)
     return scanner is not None and is_silent(scanner, now)
@@ -124,7 +124,7 @@ def _place(tx: Tx, target: Target, now: datetime) -> list[StoredOrder]:
     try:
         order, _ = order_service.place(tx, person, "patch", request, "", now)
     except NannyError as error:
-        patch_status_store.put(tx, replace(row, tried_at=micros(now), trouble=error.message))
+        patch_status_store.put(tx, replace(row, tried_at=now, trouble=error.message))
         return []
-    patch_status_store.put(tx, replace(row, tried_at=micros(now)))
+    patch_status_store.put(tx, replace(row, tried_at=now))
     return [order]

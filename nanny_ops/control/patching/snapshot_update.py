@@ -2,7 +2,7 @@
 
 import uuid
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import snapshot
@@ -10,7 +10,7 @@ from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import parse_reported
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, PatchOptions
@@ -28,7 +28,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     for name in report.removed:
         known = snapshot_store.named(tx, scope, order.vmid, "snapshot", name)
         if known is not None and known.state in EXISTING_STATES:
-            snapshot.mark(tx, known, "removed", micros(now), removed_by=order.id, reason="")
+            snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason="")
 
 
 def _keep(
@@ -39,7 +39,7 @@ def _keep(
     known = snapshot_store.named(tx, scope, vmid, kind, name)
     state = "kept" if protection.kind != "none" else "made"
     state = "removed" if not protection.kept else "rolled_back" if rolled_back else state
-    made_at = snapshot.read_instant(protection.made_at) or (known.made_at if known else None)
+    made_at = parse_reported(protection.made_at) or (known.made_at if known else None)
     row = Snapshot(
         id=known.id if known else f"snapshot-{uuid.uuid4()}",
         team_id=order.team_id,
@@ -53,10 +53,10 @@ def _keep(
         operation_id=order.id,
         upid=plain(protection.upid),
         state=state,
-        state_at=micros(now),
+        state_at=now,
         reason=plain(protection.why_not),
         removed_by=order.id if state == "removed" else None,
-        created_at=known.created_at if known else micros(now),
+        created_at=known.created_at if known else now,
         made_at=made_at,
         seen_at=known.seen_at if known else None,
         expires_at=_expiry(order, made_at) if kind == "snapshot" and state == "kept" else None,
@@ -66,9 +66,9 @@ def _keep(
     snapshot_store.put(tx, row, known=known is not None)
 
 
-def _expiry(order: StoredOrder, made_at: int | None) -> int | None:
+def _expiry(order: StoredOrder, made_at: datetime | None) -> datetime | None:
     """Return when a snapshot expires; None unless its order was successful, since users then decide about it."""
     if order.outcome not in GOOD or made_at is None:
         return None
     hours = order.request_as(PatchOptions).snapshot_max_age_hours
-    return made_at + (SNAPSHOT_HOURS if hours is None else hours) * snapshot.HOUR
+    return made_at + timedelta(hours=SNAPSHOT_HOURS if hours is None else hours)

@@ -70,4 +70,5 @@ class RebootProof:
 
     before: str = ""
     after: str = ""
+    #: Microseconds since 1970.
     began_at: int | None = None

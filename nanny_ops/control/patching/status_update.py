@@ -11,7 +11,6 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
 
@@ -28,11 +27,11 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     problem = "" if succeeded else f"{order.outcome}: {order.reason}"[:1000]
     left = package.describe_left(tx, order.agent_id, order.target)
     body = {**before.body, **_report_fields(report), "not_installed": left}
-    after = replace(before, tried_at=micros(now), trouble=problem, body=body)
+    after = replace(before, tried_at=now, trouble=problem, body=body)
     if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
         after = replace(after, trouble=before.trouble)
     if is_complete:
-        after = replace(after, looked_at=micros(now), operation_id=order.id, agent_id=order.agent_id)
+        after = replace(after, looked_at=now, operation_id=order.id, agent_id=order.agent_id)
     patch_status_store.put(tx, after)
     _emit_restart(tx, order, before, after, now)
 
@@ -64,7 +63,7 @@ def _emit_restart(tx: Tx, order: StoredOrder, before: Upkeep, after: Upkeep, now
     subject = order.target.replace(":", "/")
     detail = {"agent_id": order.agent_id, "operation_id": order.id, "why": after.body.get("reboot_why", [])}
     event = fleet_events.Change("restart.needed" if new else "restart.settled", subject, detail=detail)
-    fleet_events.emit(tx, where, [event], micros(now))
+    fleet_events.emit(tx, where, [event], now)
 
 
 def place(tx: Tx, order: StoredOrder) -> tuple[str, str]:

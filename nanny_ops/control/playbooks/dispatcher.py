@@ -27,7 +27,7 @@ from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Conflict, NannyError
-from nanny_ops.protocol.clock import from_micros, now, parse_stamp
+from nanny_ops.protocol.clock import EPOCH, now, parse_stamp
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.playbook_run import RunOutcome
 
@@ -208,7 +208,7 @@ class PlaybookRunner:
                 return
 
     def _is_stale(self, run: StoredOrder) -> bool:
-        since = self.clock() - from_micros(run.updated_at)
+        since = self.clock() - run.updated_at
         return since.total_seconds() >= playbook_run.PROGRESS_INTERVAL
 
     async def _revive(self, run: StoredOrder, watched: Watched) -> bool:
@@ -226,7 +226,7 @@ class PlaybookRunner:
         requested = progress_of(run).cancel_requested_at
         if requested and not folder.cancelled:
             await asyncio.to_thread(folder.cancel)
-        over = from_micros(run.started_at or 0) + timedelta(seconds=spec_of(run).timeout_seconds)
+        over = (run.started_at or EPOCH) + timedelta(seconds=spec_of(run).timeout_seconds)
         if self.clock() >= min(over, parse_stamp(requested) if requested else over) + GRACE:
             await asyncio.to_thread(process_tree.kill, lambda: process_tree.marked(run.id))
 

@@ -8,7 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import OrderKind, Verb
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks import runs as playbook_run
-from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.playbook_run import HostStats, NewHost, PlaybookRun, PlaybookRunRequest, RunOutcome, RunStatus
 
@@ -67,9 +67,9 @@ class PlaybookKind(OrderKind[PlaybookRunRequest, OrderResult, PlaybookRun]):
             left_out=progress.left_out,
             excluded=progress.excluded,
             created_by=order.created_by,
-            created_at=stamp(from_micros(order.created_at)),
-            started_at=stamp_micros(order.started_at),
-            ended_at=stamp_micros(order.finished_at),
+            created_at=stamp(order.created_at),
+            started_at=stamp_optional(order.started_at),
+            ended_at=stamp_optional(order.finished_at),
             cancel_requested_at=progress.cancel_requested_at,
         )
 

@@ -15,7 +15,7 @@ from nanny_ops.control.orders import output
 from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.control.playbooks.store.play_report_store import Report
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros, parse_stamp, stamp
+from nanny_ops.protocol.clock import parse_stamp, stamp
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.play_report import (
     MAX_CHARACTERS,
@@ -173,4 +173,4 @@ def _emit(tx: Tx, report: Report, now: datetime) -> None:
     names = ("outcome", "hosts", "changed", "failed", "unreachable")
     counted = {"check": report.checking, **{name: getattr(report, name) for name in names}}
     event = Change("play.ended", f"play-report/{report.id}"[:64], report.id, report.playbook, "", counted)
-    fleet_events.emit(tx, Place(report.team_id, "", None, ""), [event], micros(now))
+    fleet_events.emit(tx, Place(report.team_id, "", None, ""), [event], now)

@@ -27,7 +27,7 @@ from nanny_ops.control.playbooks.folder import RunResult
 from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import EPOCH, SECOND, stamp
 from nanny_ops.protocol.operation import GOOD, OPEN, Status
 from nanny_ops.protocol.playbook import Origin
 from nanny_ops.protocol.playbook_run import (
@@ -153,8 +153,8 @@ def place(
         claim=home,
         request=vars(spec),
         created_by=person.id,
-        created_at=micros(now),
-        updated_at=micros(now),
+        created_at=now,
+        updated_at=now,
         expires_at=NEVER,
         request_key=idempotency.name,
         request_digest=idempotency.digest,
@@ -178,9 +178,7 @@ def exclude(tx: Tx, run_id: str, excluded: dict[str, str], now: datetime) -> Non
         return
     lifecycle.change(tx, run, result=_result(run, excluded=excluded))
     if excluded:
-        event_store.emit(
-            tx, run, EVENT, {"kind": "excluded", "at": stamp(now), "message": summary(excluded)}, micros(now)
-        )
+        event_store.emit(tx, run, EVENT, {"kind": "excluded", "at": stamp(now), "message": summary(excluded)}, now)
 
 
 def list_events(
@@ -213,7 +211,7 @@ def begin(tx: Tx, run_id: str, now: datetime, scopes: Sequence[Scope] = ()) -> s
     run = playbook_run_store.lock(tx, run_id)
     if run is None or run.status != Status.PENDING:
         return None
-    lifecycle.move(tx, run, Status.RUNNING, now, started_at=micros(now))
+    lifecycle.move(tx, run, Status.RUNNING, now, started_at=now)
     _emit(tx, run, "playbook.started", now)
     return issue_token(tx, run, scopes, now) if scopes else ""
 
@@ -227,9 +225,9 @@ def requeue(tx: Tx, run_id: str) -> None:
 def ingest(tx: Tx, run_id: str, found: Sequence[dict[str, Any]], now: datetime) -> None:
     """Log events of a run and count them in its result, so that none is logged again after a restart."""
     if (run := playbook_run_store.lock(tx, run_id)) is not None:
-        event_store.emit_all(tx, run, [(EVENT, event) for event in found], micros(now))
+        event_store.emit_all(tx, run, [(EVENT, event) for event in found], now)
         result = _result(run, events=progress_of(run).events + len(found))
-        lifecycle.change(tx, run, result=result, updated_at=micros(now))
+        lifecycle.change(tx, run, result=result, updated_at=now)
 
 
 def end(tx: Tx, run_id: str, result: RunResult, now: datetime) -> StoredOrder | None:
@@ -240,19 +238,19 @@ def end(tx: Tx, run_id: str, result: RunResult, now: datetime) -> StoredOrder | 
 
 def abandon(tx: Tx, home: str, now: datetime) -> list[StoredOrder]:
     """End and return long overdue runs of other homes that no control plane follows any more."""
-    before = micros(now - ABANDONED_AFTER)
+    before = now - ABANDONED_AFTER
     reason = "The control plane that executed it has stopped reporting; look there for its result."
     ended = [
         end(tx, run.id, RunResult(outcome=RunOutcome.UNKNOWN, reason=reason), now)
         for run in playbook_run_store.unattended(tx, before)
-        if run.claim != home and (run.started_at or 0) + spec_of(run).timeout_seconds * 1_000_000 < before
+        if run.claim != home and (run.started_at or EPOCH) + spec_of(run).timeout_seconds * SECOND < before
     ]
     return [run for run in ended if run is not None]
 
 
 def delete_old(tx: Tx, home: str, terms: Settings, now: datetime) -> list[str]:
     """Delete the runs of a home that are too old or too many; return their ids, to delete their folders."""
-    before = micros(now - timedelta(days=terms.playbook_keep_days))
+    before = now - timedelta(days=terms.playbook_keep_days)
     ids = playbook_run_store.old(tx, home, before, terms.playbook_keep_runs)
     retention_store.drop(tx, ids)
     return ids
@@ -280,7 +278,7 @@ def _end(tx: Tx, run: StoredOrder, run_result: RunResult, now: datetime) -> Stor
         status = Status.CANCELLED
     reason = f"{run_result.reason} {summary(progress_of(run).excluded)}".strip()
     detail = {"outcome": run_result.outcome.value, "reason": reason}
-    event_store.emit(tx, run, EVENT, {"kind": "ended", "at": stamp(now), **detail}, micros(now))
+    event_store.emit(tx, run, EVENT, {"kind": "ended", "at": stamp(now), **detail}, now)
     revoke_tokens(tx, run, now)
     _emit(tx, run, "playbook.ended", now, **detail)
     result = _result(run, hosts=run_result.hosts, exit_code=run_result.exit_code, left_out=run_result.left_out)
@@ -298,9 +296,7 @@ def _draft(tx: Tx, team_id: str, request: PlaybookRunRequest, entry: Entry, dige
     checked_by = reason = ""
     if playbook.changes and not request.check:
         if not request.no_check_first:
-            checked_by = _find_check(
-                playbook_run_store.successful(tx, team_id, playbook.name, micros(since)), fingerprint
-            )
+            checked_by = _find_check(playbook_run_store.successful(tx, team_id, playbook.name, since), fingerprint)
         elif not (reason := request.reason.strip()) or "\0" in reason:
             raise ValidationFailed("reason: required for a run without a check.", field="reason")
     return Spec(
@@ -355,4 +351,4 @@ def _emit(tx: Tx, run: StoredOrder, kind: str, now: datetime, **detail: Any) -> 
     """Log an event of the fleet."""
     spec = spec_of(run)
     event = Change(kind, f"playbook-run/{run.id}"[:64], run.id, spec.playbook, "", {"check": spec.check, **detail})
-    fleet_events.emit(tx, Place(run.team_id, "", None, ""), [event], micros(now))
+    fleet_events.emit(tx, Place(run.team_id, "", None, ""), [event], now)

@@ -14,7 +14,7 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import EPOCH, stamp
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction
 
 #: States in which an action has nothing left to do, so that it may be repeated.
@@ -97,7 +97,7 @@ def _lock(tx: Tx, person: Person, rollout_id: str, now: datetime) -> Run:
 
 
 def _awaits_approval(run: Run) -> bool:
-    return run.progress.state == "awaiting_approval" and micros(run.now) < (run.progress.approval_expires_at or 0)
+    return run.progress.state == "awaiting_approval" and run.now < (run.progress.approval_expires_at or EPOCH)
 
 
 def _advance(run: Run, person: Person) -> Rollout:

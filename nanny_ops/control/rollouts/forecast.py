@@ -18,7 +18,7 @@ from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.feature import DRY_RUN_PROBES
 from nanny_ops.protocol.rollout import PlannedPackage, PlannedTarget, RolloutTerms
 
@@ -38,11 +38,11 @@ class Planner:
         self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
-        self._exceptions = hold_store.active(tx, team_id, micros(now))
+        self._exceptions = hold_store.active(tx, team_id, now)
         self._wanted: dict[str, bool] = {}
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
-        self._seen: dict[str, int] | None = None
+        self._seen: dict[str, datetime] | None = None
         self._upkeep: dict[tuple[str, str], patch_status_store.Upkeep] = {}
 
     def expect(self, machines: Sequence[Candidate], starts: Sequence[datetime]) -> None:
@@ -73,7 +73,7 @@ class Planner:
             node=machine.node,
             services=self.fleet.services(machine),
             packages=packages,
-            dry_run_at=stamp_micros(looked_at),
+            dry_run_at=stamp_optional(looked_at),
             reboot=reboot,
             protection=outlook.protection,
             hashed_gap=outlook.own_gap,
@@ -94,7 +94,7 @@ class Planner:
                 self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ()
             )
 
-    def _last_listed(self, target: str) -> int | None:
+    def _last_listed(self, target: str) -> datetime | None:
         if self._seen is None:
             self._seen = rollout_plan_store.last_listed(self._tx, self._team_id, self._scope)
         return self._seen.get(target)

@@ -23,7 +23,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import parse_stamp
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.rollout import RolloutPlan, RolloutRequest
@@ -128,7 +128,7 @@ def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = N
     if run.request.approvers:
         run.request_approval("The plan needs approval.")
     run.save()
-    wakeup_store.add(tx, order, micros(now))
+    wakeup_store.add(tx, order, now)
     return run.order
 
 
@@ -144,7 +144,7 @@ def abort(run: Run, reason: str) -> StoredOrder:
 def wake(tx: Tx, schedule_id: str, now: datetime) -> None:
     """Make a schedule's unfinished rollout check its window again."""
     if progress := rollout_store.open_of_schedule(tx, schedule_id):
-        wakeup_store.add_by_id(tx, progress.operation_id, progress.team_id, micros(now))
+        wakeup_store.add_by_id(tx, progress.operation_id, progress.team_id, now)
 
 
 def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
@@ -155,7 +155,7 @@ def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
         abort(Run.load(tx, order, now), "Its schedule was deleted.")
 
 
-def _parse_until(request: RolloutRequest, now: datetime) -> int | None:
+def _parse_until(request: RolloutRequest, now: datetime) -> datetime | None:
     if not request.until:
         return None
     if request.window:
@@ -164,4 +164,4 @@ def _parse_until(request: RolloutRequest, now: datetime) -> int | None:
         raise ValidationFailed("until: write a time such as 2027-01-31T06:00:00Z.", field="until")
     if not now < (until := parse_stamp(request.until)) <= now + order_service.MAX_EXPIRY:
         raise ValidationFailed("until: give a time in the next 30 days.", field="until")
-    return micros(until)
+    return until

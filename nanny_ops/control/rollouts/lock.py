@@ -1,7 +1,7 @@
 """Guests that are locked, mostly by the night's backup: they wait behind the other targets and are no failure."""
 
 import re
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
@@ -10,7 +10,7 @@ from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import Outcome
 
 #: The reason of a target that waits for a lock begins like this.
@@ -39,7 +39,7 @@ def find(run: Run, target: Target, machine: Candidate) -> str:
         if not machine.guest and target.step == "reboot" and (guest.node, guest.lock) == (machine.node, "backup"):
             return f"{BACKUP}: its reboot waits for the backup of {guest.name}."
     last = order_store.find(run.tx, target.orders[target.step]) if target.step in target.orders else None
-    is_recent = last and is_waiting(target) and (last.finished_at or 0) > micros(run.now - RETRY)
+    is_recent = last and is_waiting(target) and (last.finished_at or EPOCH) > run.now - RETRY
     return target.reason if is_recent else ""
 
 
@@ -49,9 +49,9 @@ def met_by(child: StoredOrder) -> str:
     return _reason(found["lock"] or "backup") if found else ""
 
 
-def is_overdue(run: Run, reason: str, since: int) -> bool:
+def is_overdue(run: Run, reason: str, since: datetime) -> bool:
     """Return whether to give up: a backup may last into the next window, other locks as long as any obstacle."""
-    patience, began = timedelta(seconds=run.request.wait_seconds), from_micros(since)
+    patience, began = timedelta(seconds=run.request.wait_seconds), since
     if not reason.startswith(BACKUP):
         return run.now >= began + patience
     current, _ = window.current_and_next(run.tx, run.progress, run.now)

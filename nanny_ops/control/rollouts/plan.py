@@ -25,7 +25,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import from_micros, stamp
+from nanny_ops.protocol.clock import EPOCH, stamp
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
@@ -152,8 +152,8 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
 
 def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> RolloutPlan:
     """Return a plan as the API shows it."""
-    serial, start = plan.request.policy.mode == "apply", max(now, from_micros(progress.bake_until or 0))
-    continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, from_micros(NEVER))]), start, serial=serial)
+    serial, start = plan.request.policy.mode == "apply", max(now, progress.bake_until or EPOCH)
+    continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, NEVER)]), start, serial=serial)
     end = estimate_end(plan.rings, plan.entries, window.upcoming(tx, progress, now, WINDOWS), start, serial=serial)
     rings = [
         PlannedRing(

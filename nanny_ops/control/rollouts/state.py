@@ -14,7 +14,7 @@ from nanny_ops.control.patching.store.availability_store import LockedGuest, loc
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
-from nanny_ops.protocol.clock import micros, stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutState
 
@@ -83,7 +83,7 @@ class Run:
         """Set state and reason; the event is emitted if the state is new."""
         is_new, self.progress.state = state != self.progress.state, state
         if reason != self.order.reason:
-            self.order = lifecycle.change(self.tx, self.order, reason=reason, updated_at=micros(self.now))
+            self.order = lifecycle.change(self.tx, self.order, reason=reason, updated_at=self.now)
         if is_new and event:
             self.emit(event)
 
@@ -106,10 +106,10 @@ class Run:
 
     def request_approval(self, reason: str, kept: Sequence[dict[str, str]] = ()) -> None:
         """Drop all approvals but the ``kept`` ones, and request new ones."""
-        expires_at = micros(self.now + timedelta(hours=self.request.approval_hours))
+        expires_at = self.now + timedelta(hours=self.request.approval_hours)
         self.progress.approvals, self.progress.approval_expires_at = list(kept), expires_at
         self.enter("awaiting_approval", reason)
-        self.emit("approval_requested", plan_hash=self.progress.plan_hash, expires_at=stamp_micros(expires_at))
+        self.emit("approval_requested", plan_hash=self.progress.plan_hash, expires_at=stamp_optional(expires_at))
 
     def current_plan(self) -> rollout_plan.Plan:
         """Plan again; it only reads, and needs no lock."""

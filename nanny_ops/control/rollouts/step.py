@@ -20,7 +20,7 @@ from nanny_ops.control.rollouts.state import Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.windows.occurrence import Span
-from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import Outcome, Status
 
 ACTIVE = frozenset({"waiting", "running", "baking"})
@@ -107,9 +107,9 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
     current, following = window.current_and_next(run.tx, run.progress, run.now)
     if current is None:
         return _wait_for_window(run, following, busy=_withdraw(run) or not ready)
-    if run.progress.window_end != micros(current.end) and run.request.approvers and run.refresh_plan():
+    if run.progress.window_end != current.end and run.request.approvers and run.refresh_plan():
         return run.now
-    run.progress.window_end = micros(current.end)
+    run.progress.window_end = current.end
     blocked = ""
     # Patched targets go first, so that no reboot waits for the rest of the ring; those that were locked go last.
     for target in sorted(ready, key=lambda target: (target.step == "patch", lock.is_waiting(target))):
@@ -135,7 +135,7 @@ def _begin(run: Run) -> None:
     """Emit the events for the start or continuation of the rollout, and the start of its ring."""
     if run.order.status == Status.PENDING:
         run.progress.state = "running"
-        run.order = lifecycle.move(run.tx, run.order, Status.RUNNING, run.now, started_at=micros(run.now), reason="")
+        run.order = lifecycle.move(run.tx, run.order, Status.RUNNING, run.now, started_at=run.now, reason="")
         run.emit("started")
     elif run.progress.state == "waiting":
         run.enter("running", "The window is open.", "continued")
@@ -193,8 +193,8 @@ def _finish_ring(run: Run) -> datetime | None:
 
 def _bake(run: Run) -> datetime:
     progress = run.progress
-    progress.bake_until = progress.bake_until or micros(run.now + timedelta(seconds=run.ring["bake_seconds"]))
-    if run.now < (until := from_micros(progress.bake_until)):
+    progress.bake_until = progress.bake_until or run.now + timedelta(seconds=run.ring["bake_seconds"])
+    if run.now < (until := progress.bake_until):
         run.enter("baking", f"Ring {run.ring['name']} bakes until {until:%Y-%m-%d %H:%M:%S} UTC.", "baking")
         return until
     progress.bake_until, run.ring["baked"] = None, True
@@ -208,13 +208,13 @@ def _hold(run: Run) -> datetime | None:
     progress = run.progress
     rollout_store.change_pending(run.tx, run.order.id, progress.ring, reason="", waiting_since=None)
     if _withdraw(run):
-        end = from_micros(progress.window_end or 0)
+        end = progress.window_end or EPOCH
         return min(end, run.now + RECHECK_WINDOW) if end > run.now else run.now + RECHECK_WINDOW
     if progress.state == "aborting":
         run.end("aborted", Status.CANCELLED, Outcome.CANCELLED, run.order.reason)
     elif progress.approval_expires_at is not None:
-        if micros(run.now) < progress.approval_expires_at:
-            return from_micros(progress.approval_expires_at)
+        if run.now < progress.approval_expires_at:
+            return progress.approval_expires_at
         run.end("expired", Status.EXPIRED, Outcome.EXPIRED, "The plan was not approved in time.")
     return None
 
@@ -229,7 +229,7 @@ def _withdraw(run: Run) -> bool:
 
 def _report_overrun(run: Run, still_open: Sequence[tuple[Target, StoredOrder]]) -> None:
     """Report, once per window, the orders that still run at its end."""
-    if run.progress.window_end is not None and run.progress.window_end <= micros(run.now):
+    if run.progress.window_end is not None and run.progress.window_end <= run.now:
         run.progress.window_end = None
         names = [target.name for target, child in still_open if child.status == Status.RUNNING]
         if names and window.current_and_next(run.tx, run.progress, run.now)[0] is None:

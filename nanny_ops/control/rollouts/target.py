@@ -18,7 +18,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, SECOND
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 
 #: The reason of an order that its rollout has withdrawn before it started.
@@ -88,7 +88,7 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
     down, rebooted_at = fleet.down_reason(machine), _rebooted_at(run, target)
     heard_at = fleet.scope(target.scope).heard_at.get(target.target.removeprefix("host:"))
     booted, problem = _kernel(run, target, machine)
-    if down == "stopped" and run.request.policy.start_stopped and not rebooted_at:
+    if down == "stopped" and run.request.policy.start_stopped and rebooted_at == EPOCH:
         update(run, target, state="succeeded", reason="")
     elif down:
         _wait(run, target, Obstacle("fault", f"It is {down} after its patch."))
@@ -101,7 +101,7 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
     elif not rollout_order.can_probe(run.request, machine):
         update(run, target, state="succeeded", reason="")
     else:
-        return "probe" not in target.orders or micros(run.now - STARTUP) >= rebooted_at
+        return "probe" not in target.orders or run.now - STARTUP >= rebooted_at
     return False
 
 
@@ -143,7 +143,7 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
 
 
 def _await_lock(run: Run, target: Target, reason: str) -> dict[str, Any]:
-    since = target.waiting_since or micros(run.now)
+    since = target.waiting_since or run.now
     if not lock.is_overdue(run, reason, since):
         return {"state": "pending", "reason": reason, "waiting_since": since}
     advice = "If no task runs, remove the lock with 'pct unlock' or 'qm unlock'."
@@ -151,10 +151,10 @@ def _await_lock(run: Run, target: Target, reason: str) -> dict[str, Any]:
 
 
 def _wait(run: Run, target: Target, obstacle: Obstacle) -> None:
-    since = (None if lock.is_waiting(target) else target.waiting_since) or micros(run.now)
+    since = (None if lock.is_waiting(target) else target.waiting_since) or run.now
     if obstacle.kind == "busy":
         update(run, target, reason=obstacle.reason, waiting_since=None)
-    elif obstacle.kind == "permanent" or since <= micros(run.now - timedelta(seconds=run.request.wait_seconds)):
+    elif obstacle.kind == "permanent" or since <= run.now - timedelta(seconds=run.request.wait_seconds):
         update(run, target, **not_started(target, Outcome.BLOCKED, obstacle.reason))
     else:
         update(run, target, reason=obstacle.reason, waiting_since=since)
@@ -167,7 +167,7 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     if bound and target.step == "patch":
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
-    expires_at = micros(min(latest, run.now + timedelta(seconds=request.wait_seconds)))
+    expires_at = min(latest, run.now + timedelta(seconds=request.wait_seconds))
     spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
     child = replace(child, parent_id=run.order.id, expires_at=expires_at, request=spec)
     if target.step == "probe":
@@ -184,7 +184,7 @@ def _after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
     if child.started_at is None and child.status == Status.CANCELLED:
         return {"state": "skipped", "outcome": child.outcome, "reason": child.reason}
     if child.started_at is None and child.status == Status.EXPIRED:
-        cut_short = child.expires_at - child.created_at < run.request.wait_seconds * 1_000_000
+        cut_short = child.expires_at - child.created_at < run.request.wait_seconds * SECOND
         if cut_short or child.asked_at is not None:  # by the window, or its agent had to wait
             return {"state": "pending"}
         return not_started(target, Outcome.EXPIRED, child.reason)
@@ -224,7 +224,7 @@ def _after_probe(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]
     reason = (
         f"The probe {failing[0]['name']} fails. {failing[0]['reason']}" if failing else f"No probe ran. {child.reason}"
     )
-    if child.created_at < _rebooted_at(run, target) + STARTUP // timedelta(microseconds=1):
+    if child.created_at < _rebooted_at(run, target) + STARTUP:
         return {"state": "pending", "reason": reason.strip()}
     return {"state": "failed", "outcome": Outcome.UNHEALTHY.value, "reason": reason.strip()}
 
@@ -235,6 +235,6 @@ def _kernel(run: Run, target: Target, machine: Candidate) -> tuple[str, str]:
     return kernel.verify(machine.agent, order_store.find(run.tx, target.orders["reboot"]))
 
 
-def _rebooted_at(run: Run, target: Target) -> int:
+def _rebooted_at(run: Run, target: Target) -> datetime:
     reboot = order_store.find(run.tx, target.orders["reboot"]) if "reboot" in target.orders else None
-    return (reboot.finished_at or 0) if reboot else 0
+    return (reboot.finished_at or EPOCH) if reboot else EPOCH

@@ -14,7 +14,7 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.state import Run, request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
-from nanny_ops.protocol.clock import from_micros, stamp, stamp_micros
+from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
     PlanApproval,
@@ -115,13 +115,13 @@ def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
         actions=[action for action in ACTIONS.get(progress.state, ()) if action != "retry" or can_retry],
         plan_hash=progress.plan_hash,
         approvals=[PlanApproval(**approval) for approval in progress.approvals],
-        approval_expires_at=stamp_micros(progress.approval_expires_at),
-        window_end=None if ended or progress.window_end == NEVER else stamp_micros(progress.window_end),
-        bake_until=stamp_micros(progress.bake_until),
+        approval_expires_at=stamp_optional(progress.approval_expires_at),
+        window_end=None if ended or progress.window_end == NEVER else stamp_optional(progress.window_end),
+        bake_until=stamp_optional(progress.bake_until),
         created_by=order.created_by,
-        created_at=stamp(from_micros(order.created_at)),
-        started_at=stamp_micros(order.started_at),
-        finished_at=stamp_micros(order.finished_at),
+        created_at=stamp(order.created_at),
+        started_at=stamp_optional(order.started_at),
+        finished_at=stamp_optional(order.finished_at),
         unprotected=len(_unprotected(tx, order)),
     )
 

@@ -9,7 +9,6 @@ from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
-from nanny_ops.protocol.clock import from_micros
 
 
 def current_and_next(tx: Tx, progress: Progress, now: datetime) -> tuple[Span | None, Span | None]:
@@ -18,7 +17,7 @@ def current_and_next(tx: Tx, progress: Progress, now: datetime) -> tuple[Span | 
         return schedule_span.current_and_next(tx, progress.schedule_id, now)
     if progress.window_id:
         return window_service.current_and_next(tx, progress.window_id, now)
-    end = from_micros(progress.until or NEVER)
+    end = progress.until or NEVER
     return Span(now, end) if now < end else None, None
 
 

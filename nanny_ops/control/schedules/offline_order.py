@@ -24,7 +24,6 @@ from nanny_ops.control.schedules.store import offline_schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.rollout import MAX_TARGETS
 
@@ -82,7 +81,7 @@ def place(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> set[estimate.P
     ids = {(item.agent_id, item.place): item.id for item in held if item.place not in done}
     for draft in drafts(tx, schedule, now) if ids and schedule.offline else ():
         if key := ids.get((draft.order.agent_id, draft.place)):
-            lifecycle.create(tx, replace(draft.order, id=key, expires_at=micros(run.end_at - draft.needs)))
+            lifecycle.create(tx, replace(draft.order, id=key, expires_at=run.end_at - draft.needs))
             done.add(draft.place)
     return {(scope, target) for scope, _, target in (key.partition("/") for key in done)}
 

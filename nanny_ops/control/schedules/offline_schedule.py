@@ -53,7 +53,7 @@ def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
     if state:
         offset = int.from_bytes(hashlib.sha256(agent.id.encode()).digest()[:4])  # not all agents at once
         state += [(now.timestamp() + offset) // REISSUE]
-        state += sorted(hold.id for hold in hold_store.active(tx, agent.team_id, micros(now)))
+        state += sorted(hold.id for hold in hold_store.active(tx, agent.team_id, now))
     return hashlib.sha256(repr(state).encode()).hexdigest()
 
 
@@ -74,7 +74,7 @@ def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: dat
     held = next(iter(offline_schedule_store.filter_by(tx, id=order_id, agent_id=agent.id)), None)
     if held is None:
         raise NotFound(f"No order {order_id[:64]!r} was signed for this agent.")
-    started_at = micros(min(now, max(held.occurrence, parse_stamp(start.started_at))))
+    started_at = min(now, max(held.occurrence, parse_stamp(start.started_at)))
     if (schedule := schedule_store.get(tx, held.schedule_id)) is not None:
         schedule = _advance_if_due(tx, schedule, now)
     if order_store.find(tx, order_id) is None:
@@ -121,7 +121,7 @@ def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iter
         for place, order, needs in drafts:
             if start + needs < end:
                 key = f"patch-{uuid.uuid5(uuid.NAMESPACE_OID, f'{schedule.id} {micros(start)} {agent.id} {place}')}"
-                draft = vars(replace(order, id=key, expires_at=micros(end - needs)))
+                draft = vars(replace(order, id=key, expires_at=end - needs))
                 yield OfflineOrder(key, agent.team_id, agent.id, schedule.id, start, place, draft)
 
 

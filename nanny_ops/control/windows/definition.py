@@ -13,7 +13,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.orders import parent
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros
 
 
 class Named(Protocol):
@@ -85,7 +84,7 @@ class Definitions(Generic[T]):
         change_event = fleet_events.Change(
             f"{self.noun}.{event}", f"{self.noun}/{item.id}", item.id, item.name, detail=detail
         )
-        fleet_events.emit(tx, fleet_events.Place(item.team_id, "", None, ""), [change_event], micros(now))
+        fleet_events.emit(tx, fleet_events.Place(item.team_id, "", None, ""), [change_event], now)
 
 
 def lock(tx: Tx, team_id: str) -> None:

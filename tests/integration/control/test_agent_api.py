@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import parse_stamp
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.guide import METRICS, NODE
 
@@ -40,7 +40,7 @@ def test_health_follows_silence(
     server: Server, enrol: Callable[..., Agent], viewer: httpx.Client, silence: int, health: str
 ) -> None:
     agent = enrol(**FIELDS)
-    heard = micros(datetime.now(UTC) - timedelta(seconds=silence))
+    heard = datetime.now(UTC) - timedelta(seconds=silence)
     server.in_store(lambda tx: agent_store.change(tx, agent.id, last_seen=heard))
     assert viewer.get(f"/api/agent/{agent.id}").json()["health_status"] == health
 

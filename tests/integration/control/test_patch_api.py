@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.protocol.clock import micros, now, parse_stamp, stamp
+from nanny_ops.protocol.clock import now, parse_stamp, stamp
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver, order
 
@@ -27,7 +27,7 @@ def place(client: httpx.Client, agent: Agent, **fields: Any) -> httpx.Response:
 
 
 def add_guest(server: Server, agent: Agent, vmid: int, **fields: Any) -> None:
-    at = micros(now())
+    at = now()
     row = {
         "id": str(uuid.uuid4()), "team_id": "team-default", "scope": agent.id, "vmid": vmid, "kind": "lxc",
         "name": f"ct{vmid}", "node": "pve1", "status": "running", "ostype": "debian", "tags": "", "body": {},
@@ -98,7 +98,7 @@ def test_a_virtual_machine_is_refused_while_its_agent_cannot_reach_it(
 
 
 def test_a_guest_that_is_gone_is_refused(server: Server, operator: httpx.Client, agent: Agent) -> None:
-    add_guest(server, agent, 101, gone_at=micros(now()))
+    add_guest(server, agent, 101, gone_at=now())
     assert place(operator, agent, vmid="101").status_code == 409
 
 

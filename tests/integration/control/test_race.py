@@ -25,7 +25,7 @@ from nanny_ops.control.patching import batches, hold_admin
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.batch_store import add as add_batch
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import Ack, Outcome, Status
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from tests.unit.control import batch_site
@@ -55,7 +55,7 @@ class Planes:
         made = order(NOW + timedelta(seconds=self.number), f"patch-{self.number}", agent)
         vmid = int(target.partition(":")[2]) if ":" in target else None
         asked = {**made.request, **more.pop("request", {})}
-        row = replace(made, target=target, vmid=vmid, request=asked, expires_at=micros(NOW + timedelta(days=9)), **more)
+        row = replace(made, target=target, vmid=vmid, request=asked, expires_at=NOW + timedelta(days=9), **more)
         self.one.write_now(lambda tx: lifecycle.create(tx, row))
         return row.id
 
@@ -217,7 +217,7 @@ def test_an_exception_reaches_an_order_or_is_told_that_it_came_too_late(planes: 
 
 def test_a_batch_that_is_cancelled_leaves_the_end_of_its_orders_true(planes: Planes) -> None:
     for number in range(ROUNDS):
-        batch = Batch(f"batch-{number}", TEAM, _nothing(), [], 1, "user-1", micros(NOW))
+        batch = Batch(f"batch-{number}", TEAM, _nothing(), [], 1, "user-1", NOW)
         planes.one.write_now(lambda tx, batch=batch: add_batch(tx, batch))
         key = planes.place(f"lxc:{800 + number}", batch_id=batch.id)
         planes.one.write_now(asks(key, Bounds(99, 99, 99)))
@@ -240,5 +240,7 @@ def _shared_storage(planes: Planes, homes: dict[int, HostAgent]) -> None:
     """Put the guests that are ordered for on one storage, each on its agent's node."""
     body = {"rootfs": "shared:vm-disk-0,size=8G", "node": "pve1"}
     guests = [batch_site.guest(200 + n, "ct", agent.hostname, 1, body=body) for n, agent in homes.items()]
-    seen = Storage("s", TEAM, "c1", "c1", "pve1", "shared", "zfspool", "available", True, "rootdir", 0, 1, "a1", 0, 0)
+    seen = Storage(
+        "s", TEAM, "c1", "c1", "pve1", "shared", "zfspool", "available", True, "rootdir", 0, 1, "a1", EPOCH, EPOCH
+    )
     planes.one.write_now(lambda tx: (inventory_store.add_guests(tx, guests), storage_store.put(tx, [seen], [])))

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli.operator.agents import agent as agents
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.protocol.clock import TICK, micros, now
+from nanny_ops.protocol.clock import TICK, now
 from nanny_ops.protocol.realtime import HEARTBEAT
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import Listener, deliver, eventually, listening, order
@@ -349,7 +349,7 @@ def _flood(tx: Tx, agent_id: str) -> int:
             subject=agent_id,
             kind="update",
             payload=payload,
-            at=micros(now()),
+            at=now(),
         )
     return 3000 * 8000
 

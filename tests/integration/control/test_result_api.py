@@ -12,6 +12,7 @@ import pytest
 from nanny_ops.control.db.tables.core import packages
 from nanny_ops.control.orders.store import order_store, retention_store
 from nanny_ops.control.orders.store.output_store import Outputs
+from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.progress import TRUNCATION_MARK
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import deliver, order
@@ -218,7 +219,7 @@ def test_an_output_that_was_dropped_for_its_age_is_said_to_be(
     placed = order(operator, agent)
     assert deliver(agent, placed["id"], b"whole").status_code == 200
     Outputs(server.data_dir).forget(placed["id"])
-    server.in_store(lambda tx: retention_store.mark_outputs_dropped(tx, [placed["id"]], 1_000_000))
+    server.in_store(lambda tx: retention_store.mark_outputs_dropped(tx, [placed["id"]], from_micros(1_000_000)))
     answer = operator.get(f"/api/patches/{placed['id']}/stdout")
     assert (answer.status_code, "was deleted on 1970-01-01" in answer.text) == (404, True)
     assert operator.get(f"/api/patches/{placed['id']}").json()["outputs_dropped_at"].startswith("1970-01-01")

@@ -22,6 +22,7 @@ from nanny_ops.control.db.tables.proxmox import clusters
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.machine import pinned_keys
 from nanny_ops.machine.pinned_keys import PinnedKeys
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.enrollment import TokenAnswer
 from tests.fakes.machine import Machine
 from tests.fakes.virtual_time import VirtualClock
@@ -198,6 +199,6 @@ async def _enrol(plane: Plane, person: str, home: Path, name: str) -> str:
 def _join(tx: Tx, agents: list[str]) -> None:
     facts = {"cluster_id": "c", "cluster_name": "c", "nodes": 2, "quorate": 1, "version": 1, "body": {}}
     row = {**facts, "id": "cluster-1", "team_id": team_store.DEFAULT, "reported_by": agents[0]}
-    tx.connection.execute(clusters.insert().values(**row, created_at=0, updated_at=0))
+    tx.connection.execute(clusters.insert().values(**row, created_at=EPOCH, updated_at=EPOCH))
     for agent in agents:
         proxmox_store.join(tx, agent, "cluster-1")

@@ -24,7 +24,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.machine import pinned_keys
 from nanny_ops.machine.pinned_keys import PinnedKeys
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import TokenAnswer
 from nanny_ops.protocol.operation import ENDED, Status
 from tests.fakes.machine import Machine, printed
@@ -98,7 +97,7 @@ class Scene:
 
         def log(tx: Tx) -> None:
             for _ in range(count):
-                event_store.log(tx, team_id="team-default", at=micros(self.plane.clock()), **row)
+                event_store.log(tx, team_id="team-default", at=self.plane.clock(), **row)
 
         await self.plane.state.database.write(log)
 

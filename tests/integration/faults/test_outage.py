@@ -26,7 +26,7 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import metrics
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from tests.fakes.life import Life
 from tests.fakes.virtual_time import VirtualClock, play
 from tests.integration.control.guide import METRICS
@@ -175,4 +175,4 @@ async def outage(home: Path) -> tuple[Watched, int, int]:
 def _enrol(tx: Tx, names: list[str], now: Any) -> None:
     for name in names:
         shown = ("debian", "debian", "13.1", "192.0.2.1", "6.12", "linux", [])
-        agent_store.add(tx, agent_store.Agent(name, team_store.DEFAULT, name, *shown, "active", micros(now)))
+        agent_store.add(tx, agent_store.Agent(name, team_store.DEFAULT, name, *shown, "active", now))

@@ -21,7 +21,6 @@ from nanny_ops.machine import key_trust
 from nanny_ops.machine.policy import Policy
 from nanny_ops.machine.signature import verify
 from nanny_ops.machine.verbs import VerifySignature
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.offline_schedule import schedule_message
 from tests.fakes.control_plane import FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient, result
@@ -96,9 +95,7 @@ async def _sleep(seconds: float) -> None:
 @pytest.fixture
 def node(fleet: TestClient, tmp_path: Path, now: datetime) -> Node:
     made = Node(fleet, tmp_path, now)
-    made.control.database.write_now(
-        lambda tx: inventory_store.add_guests(tx, [guest(110, "web3", "pve1", micros(now))])
-    )
+    made.control.database.write_now(lambda tx: inventory_store.add_guests(tx, [guest(110, "web3", "pve1", now)]))
     fleet.post("/api/windows", json={"name": "night", "cron": "5 2 * * *", "duration_seconds": 1200}).raise_for_status()
     terms = {"select": {"vmids": [100, 110]}, "policy": {"mode": "apply"}, "offline": True}
     fleet.post("/api/schedules", json={"name": "web", "window": "night", **terms}).raise_for_status()

@@ -17,7 +17,7 @@ from nanny_ops.control.fleet.store import proxmox_store, usage_store
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import breaker_store, order_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import now
 from tests.unit.control.sqlite_store import with_store
 
 
@@ -26,7 +26,7 @@ async def test_an_overdue_order_expires_at_the_next_tick(tmp_path: Path) -> None
     state = make_state(Settings(data_dir=with_store(tmp_path)))
     prepare(state.database)
     state.database.start()
-    at = micros(now() - timedelta(hours=1))
+    at = now() - timedelta(hours=1)
     row = agent_store.Agent("agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
     order = order_store.StoredOrder(
         "patch-1", team_store.DEFAULT, "agent-1", "patch", "pending", "host", {"mode": "apply", "timeout_seconds": 1},
@@ -58,7 +58,7 @@ async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) 
     state = make_state(Settings(data_dir=with_store(tmp_path)))
     prepare(state.database)
     state.database.start()
-    at = micros(now() - timedelta(hours=3))
+    at = now() - timedelta(hours=3)
     row = agent_store.Agent(
         "agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at, last_seen=at
     )
@@ -71,7 +71,7 @@ async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) 
         scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
     ).get_jobs():
         await job.func()
-    day = at // rollup.DAY
+    day = rollup.day_number(at)
     rolled = await state.database.read(lambda tx: usage_store.days(tx, "agent-1", {team_store.DEFAULT}, day))
     known = await state.database.read(lambda tx: proxmox_store.node(tx, "n", {team_store.DEFAULT}))
     assert set(rolled) == {"node/pve1"}
@@ -84,13 +84,13 @@ async def test_a_tick_drops_old_orders_and_tells_of_a_node_that_rests(tmp_path: 
     state = make_state(Settings(data_dir=with_store(tmp_path)))
     prepare(state.database)
     state.database.start()
-    at = micros(now() - timedelta(days=800))
+    at = now() - timedelta(days=800)
     row = agent_store.Agent("agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", at)
     old = order_store.StoredOrder(
         "patch-1", team_store.DEFAULT, "agent-1", "patch", "completed", "host", {"mode": "apply"}, "user-1", at, at, at,
         finished_at=at,
     )  # fmt: skip
-    failing = breaker_store.Breaker("agent-1", team_store.DEFAULT, 3, "disk_full: r", micros(now()))
+    failing = breaker_store.Breaker("agent-1", team_store.DEFAULT, 3, "disk_full: r", now())
     printed = tmp_path / "results" / "patch-1" / "r" / "stdout"
     printed.parent.mkdir(parents=True)
     printed.write_text("printed")

@@ -19,7 +19,7 @@ from nanny_ops.cli.terminal.prompt import confirm
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, printable, show
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, NotFound, SettingsError, Unauthorized
-from nanny_ops.protocol.clock import stamp_micros
+from nanny_ops.protocol.clock import from_seconds, stamp
 from nanny_ops.protocol.run import AgentAnswer, PendingAction
 
 single = Noun()
@@ -42,7 +42,7 @@ COLUMNS: dict[str, Column] = {
     "TITLE": "title",
     "MESSAGES": "message_count",
     "STATUS": ("metadata", lambda metadata: metadata["status"]),
-    "UPDATED": ("updated_at", lambda seconds: age(stamp_micros(seconds * 1_000_000))),
+    "UPDATED": ("updated_at", lambda seconds: age(stamp(from_seconds(seconds)))),
 }
 
 

@@ -27,7 +27,6 @@ from nanny_ops.control.db.tables.patch import order_events, package_exceptions
 from nanny_ops.control.db.tables.proxmox import clusters, guests, nodes, storages, tasks
 from nanny_ops.control.db.tables.schedule import schedules, windows
 from nanny_ops.control.playbooks.store.playbook_run_store import RUNS
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import OPEN
 
 #: Tables whose rows stay with the team when an agent moves, since they belong to the team itself.
@@ -63,7 +62,7 @@ def count(tx: Tx, team_id: str, now: datetime) -> dict[str, int]:
     """Return counts of everything active that users added to a team, without zeros."""
     live = tokens.c.revoked_at.is_(None) & (tokens.c.expires_at > now)
     held = package_exceptions.c.removed_at.is_(None) & (
-        package_exceptions.c.expires_at.is_(None) | (package_exceptions.c.expires_at > micros(now))
+        package_exceptions.c.expires_at.is_(None) | (package_exceptions.c.expires_at > now)
     )
     uploaded = select(corpus_documents.c.corpus_id).filter_by(source="upload")
     counted: dict[str, tuple[Table, ColumnElement[bool]]] = {

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, fields
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, bindparam, insert, select, update
@@ -10,7 +11,7 @@ from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.db.transaction import Tx, has_prefix, total_of
 from nanny_ops.protocol.dialect import API_V1, Dialect
 
-#: Update the time of an agent's last report: parameters ``agent`` and ``seen`` (microseconds), for ``Database.append``.
+#: Update the time of an agent's last report: parameters ``agent`` and ``seen``, for ``Database.append``.
 SEEN = update(agents).where(agents.c.id == bindparam("agent")).values(last_seen=bindparam("seen"))
 
 
@@ -29,11 +30,11 @@ class Agent:
     os_type: str
     all_ips: list[str]
     status: str
-    created_at: int
+    created_at: datetime
     enrolled_by: str | None = None
     cluster_pk: str | None = None
-    last_seen: int | None = None
-    revoked_at: int | None = None
+    last_seen: datetime | None = None
+    revoked_at: datetime | None = None
     tags: list[str] = field(default_factory=list)
     attempt: str | None = None
     dialect: Dialect = API_V1

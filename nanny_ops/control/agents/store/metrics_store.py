@@ -17,8 +17,8 @@ from nanny_ops.control.db.tables.core import metrics
 class Reading:
     """One stored reading; ``body`` is the JSON text as received."""
 
-    at: int
-    received_at: int
+    at: datetime
+    received_at: datetime
     body: bytes
 
 
@@ -34,7 +34,12 @@ def insert_statement(*, on_sqlite: bool) -> Executable:
 
 
 def page(
-    tx: Tx, agent_id: str, teams: Collection[str], between: tuple[int | None, int | None], limit: int, offset: int
+    tx: Tx,
+    agent_id: str,
+    teams: Collection[str],
+    between: tuple[datetime | None, datetime | None],
+    limit: int,
+    offset: int,
 ) -> tuple[list[Reading], int]:
     """Return a page of an agent's readings, newest first, and the total number.
 

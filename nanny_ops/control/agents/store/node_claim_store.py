@@ -1,6 +1,7 @@
 """Claims of agents on nodes that other agents report."""
 
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Literal
 
 from sqlalchemy import delete, insert, select
@@ -19,7 +20,7 @@ class Claim:
     team_id: str
     holder_id: str
     node: str
-    since: int
+    since: datetime
     state: State
 
 

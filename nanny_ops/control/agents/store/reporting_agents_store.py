@@ -1,10 +1,11 @@
 """Which reports are current: those of an agent that is revoked, silent or in another cluster are not."""
 
 from collections.abc import Iterable
+from datetime import datetime, timedelta
 from functools import cache
 from typing import Any, Literal
 
-from sqlalchemy import BigInteger, ColumnElement, Executable, FromClause, Table, bindparam, func, or_, select, true
+from sqlalchemy import ColumnElement, Executable, FromClause, Table, bindparam, func, or_, select, true
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents
@@ -12,21 +13,25 @@ from nanny_ops.control.db.tables.proxmox import clusters, facts, guests, nodes, 
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 
 Noun = Literal["cluster", "node", "guest", "storage"]
-SECOND = 1_000_000
+SILENCE = timedelta(seconds=OFFLINE_AFTER)
 TABLES: dict[Noun, Table] = {"cluster": clusters, "node": nodes, "guest": guests, "storage": storages}
 #: Maximum number of objects that one query names.
 CHUNK = 500
 
 
-def is_unreported(table: Table, now: int | ColumnElement[int]) -> ColumnElement[bool]:
+def is_unreported(table: Table, now: datetime) -> ColumnElement[bool]:
     """Return the condition under which no agent reports a cluster, node, guest or storage any more.
 
     An agent reports its own node, and the rest of its cluster while it is the cluster's reporter. That ends
     when it is revoked or silent, has joined another cluster, or keeps reporting without cluster-wide data.
     """
+    return _is_unreported_since(table, now - SILENCE)
+
+
+def _is_unreported_since(table: Table, since: datetime | ColumnElement[datetime]) -> ColumnElement[bool]:
     reporting, last, place = agents.alias(), reporters.alias(), scopes.alias()
     key = table.c.id if table is clusters else table.c.scope
-    responsive = or_(reporting.c.last_seen.is_(None), reporting.c.last_seen >= now - OFFLINE_AFTER * SECOND)
+    responsive = or_(reporting.c.last_seen.is_(None), reporting.c.last_seen >= since)
     is_here = func.coalesce(reporting.c.cluster_pk, reporting.c.id) == key
     speaks = (place.c.speaker == reporting.c.id) & (place.c.speaker_until >= last.c.heard_at)
     by_right = or_(last.c.agent_id.is_(None), place.c.speaker.is_(None), speaks)
@@ -53,7 +58,7 @@ def _is_storage_unlisted(last: FromClause) -> ColumnElement[bool]:
     return (last.c.heard_at > storages.c.updated_at) & select(facts.c.agent_id).where(blind).exists()
 
 
-def unreported_ids(tx: Tx, noun: Noun, resources: Iterable[Any], now: int) -> set[str]:
+def unreported_ids(tx: Tx, noun: Noun, resources: Iterable[Any], now: datetime) -> set[str]:
     """Return the ids of those objects that no agent reports any more.
 
     Guests with the same node and reporter share the answer, so it is queried once for all of them.
@@ -65,7 +70,7 @@ def unreported_ids(tx: Tx, noun: Noun, resources: Iterable[Any], now: int) -> se
     found: set[str] = set()
     requested = sorted(first)
     for start in range(0, len(requested), CHUNK):
-        values = {"ids": requested[start : start + CHUNK], "now": now}
+        values = {"ids": requested[start : start + CHUNK], "since": now - SILENCE}
         for key in tx.connection.execute(_unreported_among(noun), values).scalars():
             found.update(first[key])
     return found
@@ -75,7 +80,7 @@ def unreported_ids(tx: Tx, noun: Noun, resources: Iterable[Any], now: int) -> se
 def _unreported_among(noun: Noun) -> Executable:
     """Build the query once: that takes longer than running it."""
     table = TABLES[noun]
-    chosen = table.c.id.in_(bindparam("ids", expanding=True)) & is_unreported(table, bindparam("now", type_=BigInteger))
+    chosen = table.c.id.in_(bindparam("ids", expanding=True)) & _is_unreported_since(table, bindparam("since"))
     return select(table.c.id).where(chosen)
 
 

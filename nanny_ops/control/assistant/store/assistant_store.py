@@ -1,6 +1,7 @@
 """Queries over a whole fleet that the assistant's tools need."""
 
 from collections.abc import Collection, Sequence
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import case, func, select
@@ -52,7 +53,7 @@ def last_metrics(tx: Tx, agent_ids: Collection[str]) -> dict[str, bytes]:
     return {agent_id: body for agent_id, body in rows if body is not None}
 
 
-def orders_since(tx: Tx, teams: Collection[str], kind: str, since: int, limit: int) -> Sequence[Any]:
+def orders_since(tx: Tx, teams: Collection[str], kind: str, since: datetime, limit: int) -> Sequence[Any]:
     """Return the newest orders of a kind, without dry runs."""
     columns = ("id", "agent_id", "target", "status", "outcome", "reason", "created_at")
     chosen = operations.c.team_id.in_(teams) & (operations.c.kind == kind) & (operations.c.created_at >= since)
@@ -62,7 +63,7 @@ def orders_since(tx: Tx, teams: Collection[str], kind: str, since: int, limit: i
     return tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(limit)).all()
 
 
-def tool_results(tx: Tx, teams: Collection[str], type_: str, since: int, limit: int) -> Sequence[Any]:
+def tool_results(tx: Tx, teams: Collection[str], type_: str, since: datetime, limit: int) -> Sequence[Any]:
     """Return name, duration and success of the newest calls of tools."""
     event, data = order_events.c, order_events.c.data
     recent = event.seq > select(func.max(event.seq) - RECENT_EVENTS).scalar_subquery()

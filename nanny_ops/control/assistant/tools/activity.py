@@ -1,7 +1,7 @@
 """What has happened in the fleet, and what is planned."""
 
 from collections import Counter
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Literal
 
 from pydantic import Field
@@ -17,7 +17,6 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.assistant import ToolResult
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 from nanny_ops.protocol.rollout import FINAL_STATES
 
@@ -30,9 +29,9 @@ class PeriodFilter(Filter):
 
     days: float = Field(default=7, gt=0, le=3650, description="Days to look back")
 
-    def start(self, view: FleetView) -> int:
-        """Return the start of the period in microseconds."""
-        return micros(view.now - timedelta(days=self.days))
+    def start(self, view: FleetView) -> datetime:
+        """Return the start of the period."""
+        return view.now - timedelta(days=self.days)
 
     def summarize(self, noun: str, kinds: list[str], *, capped: bool) -> str:
         """Count what was found in the period by kind."""
@@ -77,9 +76,7 @@ def patch_history(view: FleetView, args: Orders) -> ToolResult:
     if args.unprotected:
         orders = [(target, row) for target, row in orders if _was_unprotected(row)]
     rows = [
-        target.row(
-            ordered=minute(row.created_at / 1e6), outcome=row.outcome or row.status, reason=row.reason, order=row.id
-        )
+        target.row(ordered=minute(row.created_at), outcome=row.outcome or row.status, reason=row.reason, order=row.id)
         for target, row in orders
     ]
     traits = [trait for trait in ("failed", "unfinished", "unprotected") if getattr(args, trait)]
@@ -106,10 +103,10 @@ def failed_tasks(view: FleetView, args: Tasks) -> ToolResult:
     places = {(target.scope, str(target.vmid or target.node)) for target in args.machines(view)}
     found, _ = task_store.page(view.tx, view.person.teams, SEARCHED, 0, task_store.TaskFilter(kind=args.task or ""))
     start = args.start(view)
-    found = [task for task in found if (task.ended_at or task.started_at or 0) >= start]
+    found = [task for task in found if (task.ended_at or task.started_at) >= start]
     rows: list[dict[str, Any]] = [
         {
-            "started": minute((task.started_at or 0) / 1e6),
+            "started": minute(task.started_at),
             "node": task.node,
             "task": task.kind,
             "object": task.about,
@@ -145,7 +142,7 @@ def recent_events(view: FleetView, args: PeriodFilter) -> ToolResult:
             )
             rows.append(
                 {
-                    "at": minute(event.at / 1e6),
+                    "at": minute(event.at),
                     "event": event.kind,
                     "name": record.get("name") or place[1],
                     "detail": details,

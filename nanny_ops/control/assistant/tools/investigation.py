@@ -17,6 +17,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.investigation import MAX_ISSUE, MIN_ISSUE, InvestigationRequest
 from nanny_ops.protocol.operation import ENDED
 from nanny_ops.protocol.package_list import plain
@@ -106,7 +107,7 @@ def _find(view: FleetView, args: InvestigationRef) -> StoredOrder:
     if args.investigation_id:
         return investigation_kind.get(view.tx, view.person, args.investigation_id)
     targets = set(args.machines(view))
-    for row in assistant_store.orders_since(view.tx, view.person.teams, "investigation", 0, SEARCHED):
+    for row in assistant_store.orders_since(view.tx, view.person.teams, "investigation", EPOCH, SEARCHED):
         if view.of_order(row.agent_id, row.target) in targets:
             return investigation_kind.get(view.tx, view.person, row.id)
     raise NotFound(

@@ -30,7 +30,7 @@ from nanny_ops.control.fleet.rollup import SLOT
 from nanny_ops.control.fleet.usage_summary import DaySummary, percentile
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
-from nanny_ops.protocol.clock import micros, parse_stamp
+from nanny_ops.protocol.clock import parse_stamp
 
 #: A guest is idle below these cores and bytes per second.
 IDLE_CORES, IDLE_NETWORK = 0.05, 10 * 1024
@@ -164,8 +164,8 @@ def performance_predictor(view: FleetView, args: Resize) -> ToolResult:
     guest, *others = args.guests(view)
     if others:
         raise ValidationFailed("Name one guest, such as 'would web1 cope with 2 cores?'", field="targets")
-    since = max(micros(view.now - timedelta(days=args.days)), guest.created_at - SLOT)
-    query = history.HistoryQuery(guest.scope, guest.key, guest.team_id, since, micros(view.now), "5min")
+    since = max(view.now - timedelta(days=args.days), guest.created_at - SLOT)
+    query = history.HistoryQuery(guest.scope, guest.key, guest.team_id, since, view.now, "5min")
     points = [item for item in history.read(view.tx, query)["points"] if item.get("mem") and "cpu" in item]
     cores, memory, source = (
         args.cores or guest.cores,

@@ -29,7 +29,7 @@ def agent_status(view: FleetView, args: Check) -> ToolResult:
     for host in args.hosts(view, only_nodes=False):
         values: dict[str, Any] = {"agent": "none"}
         if agent := host.agent:
-            seen = minute((agent.last_seen or 0) / 1e6)
+            seen = minute(agent.last_seen)
             values = {"agent": health(agent.last_seen, view.now), "version": agent.version, "last_seen": seen}
         verdicts.append((host, is_silent(agent, view.now), values))
     return tally(verdicts, args, "have no agent that reports", "have an agent that reports", "", "/api/agents")

@@ -29,7 +29,6 @@ from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import GOOD
 
 #: Percent of CPU, memory or disk from which a host or guest is reported.
@@ -111,7 +110,7 @@ def fleet_health(view: FleetView, args: Filter) -> ToolResult:
 
 def policy_proposer(view: FleetView, args: PolicyScope) -> ToolResult:
     """Propose policies for unpatched, privileged or unprotected guests, and for those without backup job or HA."""
-    guests, since = args.guests(view), micros(view.now) - args.days * DAY
+    guests, since = args.guests(view), view.now - args.days * DAY
     orders = assistant_store.orders_since(view.tx, view.person.teams, "patch", since, 10 * activity.SEARCHED)
     patched = {view.of_order(row.agent_id, row.target) for row in orders if row.outcome in GOOD}
     production = [guest for guest in guests if set(guest.tags).intersection(args.production_tags)]

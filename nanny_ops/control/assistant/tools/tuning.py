@@ -15,7 +15,6 @@ from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.llm import cache as llm_cache
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.run import TOOL_RESULT
 
 #: The range in percent that each measure should be in, and the advice if it is not.
@@ -62,9 +61,7 @@ def kv_cache_optimization_audit(view: FleetView, args: Filter) -> ToolResult:
 
 def tool_latency_optimization(view: FleetView, args: Calls) -> ToolResult:
     """Show the latency and error rate of each of the assistant's tools, with advice for slow or failing ones."""
-    found = assistant_store.tool_results(
-        view.tx, view.person.teams, TOOL_RESULT, micros(view.now) - args.days * DAY, MAX_CALLS
-    )
+    found = assistant_store.tool_results(view.tx, view.person.teams, TOOL_RESULT, view.now - args.days * DAY, MAX_CALLS)
     calls: dict[str, list[tuple[float, bool]]] = defaultdict(list)
     for name, duration, success in found:
         calls[name].append((duration or 0, bool(success)))
@@ -84,14 +81,12 @@ def tool_latency_optimization(view: FleetView, args: Calls) -> ToolResult:
 def _investigated(view: FleetView, targets: set[Target]) -> dict[Target, tuple[str, str]]:
     """Return the output and the time of each target's newest investigation."""
     found: dict[Target, tuple[str, str]] = {}
-    for row in assistant_store.orders_since(
-        view.tx, view.person.teams, "investigation", micros(view.now) - 7 * DAY, 1000
-    ):
+    for row in assistant_store.orders_since(view.tx, view.person.teams, "investigation", view.now - 7 * DAY, 1000):
         target = view.of_order(row.agent_id, row.target)
         if target and target in targets and target not in found and len(found) < INVESTIGATIONS:
             steps = transcripts.load(view.tx, investigation_kind.get(view.tx, view.person, row.id)).steps
             output = "\n".join(item.output for step in steps if step.results for item in step.results.command_results)
-            found[target] = output, minute(row.created_at / 1e6) or ""
+            found[target] = output, minute(row.created_at) or ""
     return found
 
 

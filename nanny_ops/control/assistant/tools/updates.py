@@ -30,7 +30,6 @@ from nanny_ops.control.patching.package import describe_reason
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.protocol.assistant import ToolResult
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch_order import Hold
 
 _KERNEL = ("linux-image*", "proxmox-kernel*", "pve-kernel*", "kernel", "kernel-*", "linux", "linux-lts", "linux-virt")
@@ -121,14 +120,14 @@ def scan_status(view: FleetView, args: Check) -> ToolResult:
     verdicts: list[Verdict] = []
     for target in args.machines(view):
         looked_at = view.upkeep[target].kept.looked_at if target in view.upkeep else None
-        values = {"status": target.status, "dry_run": minute((looked_at or 0) / 1e6) or "never"}
+        values = {"status": target.status, "dry_run": minute(looked_at) or "never"}
         verdicts.append((target, not is_scanned(view, target), values))
     return tally(verdicts, args, "have no current dry run", "have a current dry run", "", UPKEEP)
 
 
 def held_packages(view: FleetView, args: Filter) -> ToolResult:
     """List the packages that package exceptions hold back, with their reasons."""
-    active = {team: hold_store.active(view.tx, team, micros(view.now)) for team in view.person.teams}
+    active = {team: hold_store.active(view.tx, team, view.now) for team in view.person.teams}
     held: dict[Hold, list[Target]] = defaultdict(list)
     for target in args.machines(view):
         guest = TaggedGuest(target.id, ";".join(target.tags)) if target.vmid else None
@@ -229,7 +228,7 @@ def _target_row(view: FleetView, target: Target, packages: Sequence[Package], ar
         "updates": len(packages),
         "security": sum(bool(package.security) for package in packages),
         "packages": join_first(names, 3),
-        "dry_run": minute((looked_at or 0) / 1e6),
+        "dry_run": minute(looked_at),
         **({"left": view.upkeep[target].left} if packages and _has_left(view, target) else {}),
     }
 

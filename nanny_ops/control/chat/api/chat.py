@@ -19,7 +19,7 @@ from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import Control
 from nanny_ops.protocol import run
 from nanny_ops.protocol.chat import ChatEvent, ChatEventType, ChatReceipt, ChatRequest, ChatSession
-from nanny_ops.protocol.clock import from_micros, stamp
+from nanny_ops.protocol.clock import stamp
 
 router = Router(tags=["chat"], dependencies=[MAYBE_ANONYMOUS])
 Translation = tuple[ChatEventType, str, dict[str, Any]] | None
@@ -90,7 +90,7 @@ def encode(event: RunEvent, *, fragments: bool) -> bytes:
         event_type=found[0],
         content=found[1],
         metadata={**found[2], "run_id": event.run_id},
-        timestamp=stamp(from_micros(event.at)),
+        timestamp=stamp(event.at),
         chat_id=event.chat_id,
     )
     return frame(record, event.seq)

@@ -17,7 +17,7 @@ from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import Control, State, reader
 from nanny_ops.errors import Forbidden, NotFound
-from nanny_ops.protocol.clock import from_micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.run import (
     DECIDED,
@@ -182,5 +182,5 @@ async def _unread(control: State, person: Person, run_id: str, position: int | N
 
 
 def _encode(event: RunEvent) -> bytes:
-    entry = RunLogEntry(seq=event.seq, type=event.type, data=event.data, timestamp=stamp(from_micros(event.at)))
+    entry = RunLogEntry(seq=event.seq, type=event.type, data=event.data, timestamp=stamp(event.at))
     return frame(entry, event.seq)

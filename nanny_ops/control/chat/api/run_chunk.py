@@ -2,12 +2,13 @@
 
 import uuid
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Any, Literal
 
 from nanny_ops.control.chat.api.run_stream import Feed, frame
 from nanny_ops.control.chat.store.run_store import Run, RunEvent
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.clock import from_micros, micros, now, stamp
+from nanny_ops.protocol.clock import now, stamp
 from nanny_ops.protocol.run import CANCELLED, COMPLETED, DELTA, FAILED, StreamChunk
 
 
@@ -36,7 +37,10 @@ class Chunks:
             return self._frame("data", data["text"], {**metadata, "chunk_index": data["index"]}, event.seq, event.at)
         if event.type == COMPLETED:
             plan = {name: data[name] for name in ("status", "pending_actions", "plan_hash")}
-            metadata |= {"total_chunks": data["chunks"], "duration_ms": max(0, event.at - self.run.created_at) // 1000}
+            metadata |= {
+                "total_chunks": data["chunks"],
+                "duration_ms": max(0, (event.at - self.run.created_at) // timedelta(milliseconds=1)),
+            }
             return self._frame("stream_end", self._ids | plan, metadata, event.seq, event.at)
         if event.type in {FAILED, CANCELLED}:
             error = {"error": data["content"], "code": data["error"]["code"] if event.type == FAILED else "CANCELLED"}
@@ -45,7 +49,7 @@ class Chunks:
 
     def _encode_error(self, error: NannyError) -> bytes:
         data = self._ids | {"error": error.message, "code": error.operator_code}
-        return self._frame("error", data, {"stream_id": data["stream_id"]}, 0, micros(now()))
+        return self._frame("error", data, {"stream_id": data["stream_id"]}, 0, now())
 
     def _frame(
         self,
@@ -53,8 +57,8 @@ class Chunks:
         data: str | dict[str, Any],
         metadata: dict[str, Any],
         seq: int,
-        at: int,
+        at: datetime,
     ) -> bytes:
         chunk_id = str(uuid.uuid5(uuid.NAMESPACE_URL, f"{self.run.id}/{type_}/{seq}"))
-        chunk = StreamChunk(id=chunk_id, type=type_, data=data, metadata=metadata, timestamp=stamp(from_micros(at)))
+        chunk = StreamChunk(id=chunk_id, type=type_, data=data, metadata=metadata, timestamp=stamp(at))
         return frame(chunk, seq if self.numbered else 0)

@@ -52,7 +52,7 @@ def read_items(tx: Tx, seq: int, owner_id: str = "") -> tuple[list[Item], int, b
     items += [
         Item(
             number,
-            [socket_frame_api.encode("generation:progress", at / 1e6, seq=number, payload=data)],
+            [socket_frame_api.encode("generation:progress", at.timestamp(), seq=number, payload=data)],
             data["user_id"],
             [team],
         )

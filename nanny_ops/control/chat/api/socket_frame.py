@@ -57,7 +57,7 @@ def encode(kind: str, at: float, **fields: Any) -> str:
 
 def of_event(event: RunEvent) -> list[str]:
     """Return the frames of an event. Only the last has its ``seq``, so a client that resumes there has seen all."""
-    kind, at, data = TYPES.get(event.type), event.at / 1e6, event.data
+    kind, at, data = TYPES.get(event.type), event.at.timestamp(), event.data
     if kind is None:
         return []
     context = {"run_id": event.run_id, "thread_id": event.thread_id, "agent_name": SUPERVISOR, "timestamp": at}

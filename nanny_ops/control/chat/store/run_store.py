@@ -1,6 +1,7 @@
 """Runs of the assistant, and their part of the event log."""
 
 from dataclasses import dataclass
+from datetime import datetime
 from functools import cache
 from typing import Any
 
@@ -47,8 +48,8 @@ class Run:
     #: The outcome of each decided action, by its id.
     outcomes: dict[str, Any]
     status: str
-    created_at: int
-    finished_at: int | None
+    created_at: datetime
+    finished_at: datetime | None
     request_digest: str | None
     teams: str
 
@@ -65,7 +66,7 @@ class RunEvent:
     seq: int
     type: str
     data: dict[str, Any]
-    at: int
+    at: datetime
     owner_id: str
     run_id: str
     thread_id: str
@@ -118,7 +119,7 @@ def count_open(tx: Tx, target: str) -> int:
     return tx.connection.execute(_COUNT_OPEN, {"target": target}).scalar_one()
 
 
-def current_turn(tx: Tx, owner_id: str, chat_id: str, since: int) -> int | None:
+def current_turn(tx: Tx, owner_id: str, chat_id: str, since: datetime) -> int | None:
     """Return the ``seq`` at which a chat's latest turn started, if it still runs or was sent since an instant."""
     chosen = (threads.c.owner_id == owner_id) & (threads.c.chat_id == chat_id) & operations.c.started_at.is_not(None)
     latest = _list(tx, _RUNS.where(chosen).order_by(operations.c.created_at.desc()).limit(1))

@@ -18,10 +18,9 @@ from sqlalchemy import (
 from nanny_ops.control.db.columns import (
     Id,
     Instant,
-    Micros,
     OptionalId,
     Sequence,
-    micro_columns,
+    instants,
     partial_index,
 )
 from nanny_ops.control.db.columns import metadata as metadata
@@ -102,9 +101,9 @@ agents = Table(
     Column("status", String(16), nullable=False),
     Column("cluster_pk", Id, ForeignKey("clusters.id")),
     Column("enrolled_by", Id),
-    Column("created_at", Micros, nullable=False),
-    Column("last_seen", Micros),
-    Column("revoked_at", Micros),
+    Column("created_at", Instant, nullable=False),
+    Column("last_seen", Instant),
+    Column("revoked_at", Instant),
     Column("tags", JSON, nullable=False, server_default="[]"),
     # For an enrolment by token: the id of the attempt, so that a retry finds the same agent.
     Column("attempt", String(64)),
@@ -163,7 +162,7 @@ metrics = Table(
     "metrics",
     metadata,
     Column("agent_id", Id, primary_key=True),
-    Column("at", Micros, primary_key=True),
+    Column("at", Instant, primary_key=True),
     _team(),
     Column("cpu_usage", Float, nullable=False),
     Column("memory_used", BigInteger, nullable=False),
@@ -171,7 +170,7 @@ metrics = Table(
     Column("disk_usage", Float, nullable=False),
     Column("load_avg_1", Float, nullable=False),
     Column("body", LargeBinary, nullable=False),
-    Column("received_at", Micros, nullable=False),
+    Column("received_at", Instant, nullable=False),
     Index("ix_metrics_received_at", "received_at"),
 )
 
@@ -275,17 +274,17 @@ operations = Table(
     Column("request", JSON, nullable=False),
     Column("result", JSON),
     Column("created_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
-    Column("updated_at", Micros, nullable=False),
-    Column("expires_at", Micros, nullable=False),
-    *micro_columns("delivered_at", "started_at", "finished_at"),
+    Column("created_at", Instant, nullable=False),
+    Column("updated_at", Instant, nullable=False),
+    Column("expires_at", Instant, nullable=False),
+    *instants("delivered_at", "started_at", "finished_at"),
     Column("lease_token", Integer, nullable=False),
     Column("claim", String(64)),
     # When the lease expires; since when its holder is silent; until when the target is held; when a waiting order last
     # asked for its target.
-    *micro_columns("lease_until", "silent_at", "held_until", "asked_at"),
+    *instants("lease_until", "silent_at", "held_until", "asked_at"),
     # When its output was deleted by retention.
-    *micro_columns("outputs_dropped_at"),
+    *instants("outputs_dropped_at"),
     Index("ix_operations_finished_at", "finished_at"),
     Index("ix_operations_outputs", "outputs_dropped_at", "finished_at"),
     Index("ix_operations_held_until", "held_until"),
@@ -351,7 +350,7 @@ packages = Table(
     Column("candidate", String(255), nullable=False),
     Column("security", Boolean),
     Column("operation_id", Id, ForeignKey("operations.id"), nullable=False, index=True),
-    Column("seen_at", Micros, nullable=False),
+    Column("seen_at", Instant, nullable=False),
     Column("left_because", String(64), nullable=False, server_default=""),
     Index("ix_packages_team_id_name", "team_id", "name"),
     partial_index(
@@ -368,7 +367,7 @@ events = Table(
     Column("subject", Id, nullable=False),
     Column("kind", String(64), nullable=False),
     Column("payload", JSON, nullable=False),
-    Column("at", Micros, nullable=False, index=True),
+    Column("at", Instant, nullable=False, index=True),
     # What an event of the fleet is about, as in the record of its payload.
     Column("object", String(255)),
     Index("ix_events_subject_seq", "subject", "seq"),
@@ -383,7 +382,7 @@ audit = Table(
     metadata,
     Column("seq", BigInteger, primary_key=True, autoincrement=False),
     # The hash of a row covers this number, and the check must read a manipulated one that is no valid time.
-    Column("at", Micros, nullable=False),
+    Column("at", BigInteger, nullable=False),  # microseconds since 1970, which the hash covers as a number
     Column("kind", String(16), nullable=False),
     Column("actor", Id, nullable=False),
     Column("name", String(255), nullable=False),

@@ -2,7 +2,7 @@
 
 from sqlalchemy import JSON, Column, ForeignKey, Index, Integer, String, Table, Text
 
-from nanny_ops.control.db.columns import Id, Micros, Sequence, metadata, micro_columns
+from nanny_ops.control.db.columns import Id, Instant, Sequence, instants, metadata
 from nanny_ops.control.db.columns import team as team_column
 
 #: Orders that were placed together; ``skipped`` holds what the selection left out, with the reason.
@@ -15,8 +15,8 @@ patch_batches = Table(
     Column("skipped", JSON, nullable=False),
     Column("placed", Integer, nullable=False),
     Column("created_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
-    *micro_columns("cancelled_at"),
+    Column("created_at", Instant, nullable=False),
+    *instants("cancelled_at"),
     Column("request_key", String(64), index=True),
     Column("request_digest", String(64)),
     Index("ix_patch_batches_team_id_created_at", "team_id", "created_at"),
@@ -33,8 +33,8 @@ package_exceptions = Table(
     Column("package", String(255), nullable=False),
     Column("reason", Text, nullable=False),
     Column("created_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
-    *micro_columns("expires_at", "removed_at"),
+    Column("created_at", Instant, nullable=False),
+    *instants("expires_at", "removed_at"),
     Index("ix_package_exceptions_team_id_scope", "team_id", "scope"),
 )
 
@@ -46,8 +46,8 @@ breakers = Table(
     team_column(),
     Column("failures", Integer, nullable=False),
     Column("reason", Text, nullable=False),
-    Column("failed_at", Micros, nullable=False),
-    *micro_columns("opened_at"),
+    Column("failed_at", Instant, nullable=False),
+    *instants("opened_at"),
 )
 
 #: One row for each host and guest that was ever scanned, successfully or not; ``scope`` is a cluster or a standalone
@@ -58,10 +58,10 @@ upkeep = Table(
     Column("scope", Id, primary_key=True),
     Column("target", String(128), primary_key=True),
     team_column(),
-    *micro_columns("looked_at"),
+    *instants("looked_at"),
     Column("operation_id", Id),
     Column("agent_id", Id),
-    *micro_columns("tried_at"),
+    *instants("tried_at"),
     Column("trouble", Text, nullable=False),
     Column("body", JSON, nullable=False),
     Index("ix_upkeep_team_id", "team_id"),
@@ -77,7 +77,7 @@ order_events = Table(
     team_column(),
     Column("type", String(32), nullable=False),
     Column("data", JSON, nullable=False),
-    Column("at", Micros, nullable=False),
+    Column("at", Instant, nullable=False),
     Index("ix_order_events_order_id_seq", "order_id", "seq"),
     sqlite_autoincrement=True,
 )

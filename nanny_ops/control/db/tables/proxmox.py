@@ -15,7 +15,7 @@ from sqlalchemy import (
     UniqueConstraint,
 )
 
-from nanny_ops.control.db.columns import Id, Micros, metadata, micro_columns
+from nanny_ops.control.db.columns import Id, Instant, instants, metadata
 from nanny_ops.control.db.columns import team as team_column
 
 clusters = Table(
@@ -30,8 +30,8 @@ clusters = Table(
     Column("version", Integer, nullable=False),
     Column("body", JSON, nullable=False),
     Column("reported_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
-    Column("updated_at", Micros, nullable=False),
+    Column("created_at", Instant, nullable=False),
+    Column("updated_at", Instant, nullable=False),
     # The ids that agents reported after its root CA was replaced.
     Column("other_ids", JSON, nullable=False),
     UniqueConstraint("team_id", "cluster_id", "cluster_name"),
@@ -51,12 +51,12 @@ nodes = Table(
     Column("pve_version", String(255), nullable=False),
     Column("body", JSON, nullable=False),
     Column("reported_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
-    Column("updated_at", Micros, nullable=False),
+    Column("created_at", Instant, nullable=False),
+    Column("updated_at", Instant, nullable=False),
     # Since when ``online`` has its value, since when it is unknown, and when the node left the cluster.
-    Column("state_since", Micros),
-    Column("unknown_since", Micros),
-    Column("gone_at", Micros),
+    Column("state_since", Instant),
+    Column("unknown_since", Instant),
+    Column("gone_at", Instant),
     UniqueConstraint("scope", "name"),
 )
 
@@ -76,14 +76,14 @@ guests = Table(
     Column("tags", String(4096), nullable=False),
     Column("body", JSON, nullable=False),
     Column("reported_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
-    Column("updated_at", Micros, nullable=False),
-    Column("moved_at", Micros),
-    Column("gone_at", Micros),
+    Column("created_at", Instant, nullable=False),
+    Column("updated_at", Instant, nullable=False),
+    Column("moved_at", Instant),
+    Column("gone_at", Instant),
     # By the agent's clock. ``status`` is the last known one; it is unknown now if ``unknown_since`` is set.
-    Column("told_at", Micros),
-    Column("state_since", Micros),
-    Column("unknown_since", Micros),
+    Column("told_at", Instant),
+    Column("state_since", Instant),
+    Column("unknown_since", Instant),
     Column("pool", String(255)),
     Column("lock", String(64)),
     Column("template", Boolean),
@@ -99,11 +99,11 @@ scopes = Table(
     Column("scope", Id, primary_key=True),
     team_column(),
     Column("speaker", Id),
-    Column("speaker_until", Micros),
+    Column("speaker_until", Instant),
     # By the reporter's clock: the last complete list that was accepted.
-    Column("listed_at", Micros),
+    Column("listed_at", Instant),
     Column("undescribed", JSON, nullable=False),
-    Column("created_at", Micros, nullable=False),
+    Column("created_at", Instant, nullable=False),
 )
 
 #: The last report of each agent: ``at`` by its clock, ``until`` when it counts as silent, ``usage`` packed.
@@ -114,11 +114,11 @@ reporters = Table(
     team_column(),
     Column("scope", Id, nullable=False, index=True),
     Column("node", String(255), nullable=False),
-    Column("at", Micros, nullable=False),
-    Column("heard_at", Micros, nullable=False),
-    Column("until", Micros, nullable=False),
+    Column("at", Instant, nullable=False),
+    Column("heard_at", Instant, nullable=False),
+    Column("until", Instant, nullable=False),
     # Since when guests are listed whose bodies are missing.
-    Column("lacking_at", Micros),
+    Column("lacking_at", Instant),
     Column("usage", LargeBinary),
 )
 
@@ -130,7 +130,7 @@ node_claims = Table(
     team_column(),
     Column("holder_id", Id, nullable=False),
     Column("node", String(255), nullable=False),
-    Column("since", Micros, nullable=False),
+    Column("since", Instant, nullable=False),
     Column("state", String(16), nullable=False),
 )
 
@@ -149,10 +149,10 @@ storages = Table(
     Column("content", Text, nullable=False),
     Column("used", BigInteger),
     Column("total", BigInteger),
-    Column("full_since", Micros),
+    Column("full_since", Instant),
     Column("reported_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
-    Column("updated_at", Micros, nullable=False),
+    Column("created_at", Instant, nullable=False),
+    Column("updated_at", Instant, nullable=False),
     UniqueConstraint("scope", "node", "name"),
     Index("ix_storages_team_id_name", "team_id", "name"),
 )
@@ -171,10 +171,10 @@ tasks = Table(
     Column("about", String(255), nullable=False),
     Column("user", String(255), nullable=False),
     Column("status", Text, nullable=False),
-    Column("started_at", Micros, nullable=False),
-    Column("ended_at", Micros),
+    Column("started_at", Instant, nullable=False),
+    Column("ended_at", Instant),
     Column("reported_by", Id, nullable=False),
-    Column("created_at", Micros, nullable=False),
+    Column("created_at", Instant, nullable=False),
     UniqueConstraint("scope", "upid"),
     Index("ix_tasks_team_id_started_at", "team_id", "started_at"),
     Index("ix_tasks_created_at", "created_at"),
@@ -193,8 +193,8 @@ facts = Table(
     Column("source", String(16), nullable=False),
     Column("privilege", String(255), nullable=False),
     Column("reason", Text, nullable=False),
-    Column("at", Micros),
-    Column("told_at", Micros, nullable=False),
+    Column("at", Instant),
+    Column("told_at", Instant, nullable=False),
     Index("ix_facts_scope_object", "scope", "object"),
 )
 
@@ -203,7 +203,7 @@ usage = Table(
     "usage",
     metadata,
     Column("scope", Id, primary_key=True),
-    Column("at", Micros, primary_key=True),
+    Column("at", Instant, primary_key=True),
     Column("agent_id", Id, primary_key=True),
     Column("part", BigInteger, primary_key=True, autoincrement=False),
     team_column(),
@@ -230,7 +230,7 @@ usage_progress = Table(
     metadata,
     Column("scope", Id, primary_key=True),
     team_column(),
-    Column("done_until", Micros, nullable=False),
+    Column("done_until", Instant, nullable=False),
 )
 
 #: Snapshots and backups of guests that our orders made, and snapshots with our prefix. ``target`` as of an operation;
@@ -250,12 +250,12 @@ snapshots = Table(
     Column("operation_id", Id),
     Column("upid", String(255), nullable=False),
     Column("state", String(16), nullable=False),
-    Column("state_at", Micros, nullable=False),
+    Column("state_at", Instant, nullable=False),
     Column("reason", Text, nullable=False),
     Column("removed_by", Id),
-    Column("created_at", Micros, nullable=False),
+    Column("created_at", Instant, nullable=False),
     # When it was made and seen, by the node's clock, and when it expires.
-    *micro_columns("made_at", "seen_at", "expires_at"),
+    *instants("made_at", "seen_at", "expires_at"),
     UniqueConstraint("scope", "vmid", "kind", "name"),
     Index("ix_snapshots_team_id_made_at", "team_id", "made_at"),
     Index("ix_snapshots_state_expires_at", "state", "expires_at"),

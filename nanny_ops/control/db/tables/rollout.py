@@ -2,7 +2,7 @@
 
 from sqlalchemy import JSON, Column, ForeignKey, Index, Integer, String, Table, Text
 
-from nanny_ops.control.db.columns import Id, Micros, Sequence, metadata, micro_columns
+from nanny_ops.control.db.columns import Id, Instant, Sequence, instants, metadata
 from nanny_ops.control.db.columns import team as team_column
 
 wakeups = Table(
@@ -11,7 +11,7 @@ wakeups = Table(
     Column("seq", Sequence, primary_key=True, autoincrement=True),
     Column("order_id", Id, nullable=False, index=True),
     team_column(),
-    Column("at", Micros, nullable=False, index=True),
+    Column("at", Instant, nullable=False, index=True),
 )
 
 #: The progress of each order of the kind rollout; see ``store.rollout.Progress``.
@@ -29,7 +29,7 @@ rollouts = Table(
     Column("plan_hash", String(64), nullable=False),
     Column("approvals", JSON, nullable=False),
     Column("skipped", JSON, nullable=False),
-    *micro_columns("approval_expires_at", "until", "window_end", "bake_until"),
+    *instants("approval_expires_at", "until", "window_end", "bake_until"),
     Index("ix_rollouts_team_id_state", "team_id", "state"),
 )
 
@@ -52,7 +52,7 @@ rollout_targets = Table(
     Column("orders", JSON, nullable=False),
     Column("patch_seconds", Integer, nullable=False),
     Column("reboot_seconds", Integer, nullable=False),
-    *micro_columns("waiting_since"),
+    *instants("waiting_since"),
     Column("plan", JSON, nullable=False),
     Index("ix_rollout_targets_progress", "operation_id", "state", "ring", "position"),
     Index("ix_rollout_targets_state_scope", "state", "scope"),

@@ -5,6 +5,7 @@ import os
 from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -47,13 +48,13 @@ def usage(tx: Tx, team_id: str) -> tuple[int, int]:
     return jobs, int(total)
 
 
-def count_data_sets(tx: Tx, team_id: str, since: int) -> int:
+def count_data_sets(tx: Tx, team_id: str, since: datetime) -> int:
     """Return how many synthetic data sets a team has ordered since an instant."""
     query = select(func.count()).select_from(operations).filter_by(team_id=team_id, kind="synthetic")
     return tx.connection.execute(query.where(operations.c.created_at >= since)).scalar_one()
 
 
-def progress_events(tx: Tx, after: int, upto: int) -> list[tuple[int, str, dict[str, Any], int]]:
+def progress_events(tx: Tx, after: int, upto: int) -> list[tuple[int, str, dict[str, Any], datetime]]:
     """Return position, team, data and time of the progress events in a part of the log."""
     rows = tx.connection.execute(_PROGRESS, {"after": after, "upto": upto})
     return [(row.seq, row.team_id, row.data, row.at) for row in rows]

@@ -55,7 +55,7 @@ class Event:
     subject: str
     kind: str
     payload: dict[str, Any]
-    at: int
+    at: datetime
 
 
 @dataclass(frozen=True)
@@ -70,7 +70,7 @@ class OrderEvent:
     order_id: str
     type: str
     data: dict[str, Any]
-    at: int
+    at: datetime
 
 
 class Order(Protocol):
@@ -85,19 +85,19 @@ class Order(Protocol):
         """The team it belongs to."""
 
 
-def log(tx: Tx, *, team_id: str, topic: str, subject: str, kind: str, payload: dict[str, Any], at: int) -> None:
+def log(tx: Tx, *, team_id: str, topic: str, subject: str, kind: str, payload: dict[str, Any], at: datetime) -> None:
     """Append an event for agents or the fleet's listeners, who are woken after the commit."""
     _begin(tx)
     row = {"team_id": team_id, "topic": topic, "subject": subject, "kind": kind, "payload": payload, "at": at}
     tx.execute(ADD, row | {"object": payload.get("record", {}).get("object")})
 
 
-def emit(tx: Tx, order: Order, type_: str, data: Mapping[str, Any], at: int) -> None:
+def emit(tx: Tx, order: Order, type_: str, data: Mapping[str, Any], at: datetime) -> None:
     """Append an event of an order; its followers are woken after the commit."""
     emit_all(tx, order, [(type_, data)], at)
 
 
-def emit_all(tx: Tx, order: Order, found: Iterable[tuple[str, Mapping[str, Any]]], at: int) -> None:
+def emit_all(tx: Tx, order: Order, found: Iterable[tuple[str, Mapping[str, Any]]], at: datetime) -> None:
     """Append several events of an order, given by type and data."""
     rows = [
         {"order_id": order.id, "team_id": order.team_id, "type": kind, "data": data, "at": at} for kind, data in found
@@ -107,7 +107,7 @@ def emit_all(tx: Tx, order: Order, found: Iterable[tuple[str, Mapping[str, Any]]
         tx.execute(ADD_FOR_ORDER, *rows)
 
 
-def emit_output(tx: Tx, order: Order, stream: str, size: int, at: int, *, earlier: int = 0) -> None:
+def emit_output(tx: Tx, order: Order, stream: str, size: int, at: datetime, *, earlier: int = 0) -> None:
     """Append events for the part of an output file after the last event about it.
 
     If that event covered the rest of the file, it ends at the ``earlier`` bytes that the file had then.
@@ -122,7 +122,7 @@ def emit_output(tx: Tx, order: Order, stream: str, size: int, at: int, *, earlie
     emit_all(tx, order, parts, at)
 
 
-def emit_rest_of_outputs(tx: Tx, order: Order, at: int) -> None:
+def emit_rest_of_outputs(tx: Tx, order: Order, at: datetime) -> None:
     """Append events for the parts of the output files after the last events about them, whatever their size."""
     last = {stream: _last_output(tx, order, stream) for stream in ("stdout", "stderr")}
     rest = [

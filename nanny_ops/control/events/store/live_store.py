@@ -1,5 +1,6 @@
 """Which teams have new entries in the event logs or the audit log."""
 
+from datetime import datetime
 from typing import NamedTuple
 
 from sqlalchemy import bindparam, func, select
@@ -8,6 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, audit, events
 from nanny_ops.control.db.tables.patch import order_events
 from nanny_ops.control.db.tables.proxmox import guests, nodes
+from nanny_ops.protocol.clock import SECOND
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER
 
 #: Each log, and which of its entries change a state; the others are progress, such as output.
@@ -32,9 +34,9 @@ class Changes(NamedTuple):
     teams: dict[str, bool]
 
 
-def after(tx: Tx, position: tuple[int, ...], now: int) -> Changes:
+def after(tx: Tx, position: tuple[int, ...], now: datetime) -> Changes:
     """Return what has changed after a position; nothing for an empty one."""
-    limits = {"stale": now - STALE_AFTER * 1_000_000, "offline": now - OFFLINE_AFTER * 1_000_000}
+    limits = {"stale": now - STALE_AFTER * SECOND, "offline": now - OFFLINE_AFTER * SECOND}
     found = Changes(tuple(tx.connection.execute(_POSITION, limits).one()), {})
     if position and position[len(_LOGS) :] != found.position[len(_LOGS) :]:
         found.teams[""] = True

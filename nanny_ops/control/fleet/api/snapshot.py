@@ -10,7 +10,6 @@ from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
 
@@ -38,7 +37,7 @@ async def list_snapshots(
 ) -> Listed[SnapshotRow]:
     """List existing snapshots and backups made by orders, or with the prefix of nanny-ops, newest first."""
     now = control.clock()
-    before = None if older_than_hours is None else micros(now - timedelta(hours=older_than_hours))
+    before = None if older_than_hours is None else now - timedelta(hours=older_than_hours)
     wanted = Filter(
         guest_id=guest_id,
         vmid=parse_vmid(vmid),

@@ -9,7 +9,7 @@ from typing import Any, Literal
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import history
 from nanny_ops.control.fleet.fleet import Measured
-from nanny_ops.protocol.clock import from_micros, parse_stamp, stamp
+from nanny_ops.protocol.clock import parse_stamp, stamp
 from nanny_ops.protocol.units import rate, size
 
 Period = Literal["", "hour", "day", "week", "quarter"]
@@ -75,7 +75,7 @@ class Usage:
 
 def read(tx: Tx, resource: Measured, period: Period, now: datetime) -> Usage:
     """Return the charts of a guest or node: by default of a day, or of an hour for one that is new."""
-    created = from_micros(resource.created_at)
+    created = resource.created_at
     period = period or ("hour" if now - created < timedelta(hours=1) else "day")
     length, resolution, _ = PERIODS[period]
     found = history.read(tx, history.parse_query(resource, resolution, stamp(now - length), None, now))

@@ -15,7 +15,7 @@ from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http.page import Paging
-from nanny_ops.protocol.clock import stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 
 router = make_router("/console/guests")
 COLUMNS = (
@@ -66,7 +66,7 @@ def _row(entry: Entry) -> tuple[object, ...]:
     counts = (None, None) if upkeep.state == "unknown" else (upkeep.pending, upkeep.security)
     identity = (guest.vmid, guest.name, guest.kind, guest.node, entry.cluster, guest.pool, entry.status)
     system = (" ".join(entry.tags), entry.distribution, entry.version)
-    return *identity, *system, entry.updates, *counts, stamp_micros(upkeep.kept.looked_at)
+    return *identity, *system, entry.updates, *counts, stamp_optional(upkeep.kept.looked_at)
 
 
 @router.get("/{guest_id}")

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Collection
+from datetime import datetime
 from typing import Any, NamedTuple, TypedDict, cast
 
 import msgspec
@@ -34,10 +35,10 @@ class ExportedGuest(NamedTuple):
     status: str
     tags: str
     reported_by: str
-    updated_at: int
-    unknown_since: int | None
+    updated_at: datetime
+    unknown_since: datetime | None
     lock: str | None
-    template: int | None
+    template: bool | None
     report: str
 
     def exported(self) -> Exported:
@@ -55,4 +56,4 @@ _COLUMNS = select(*(guests.c[name] for name in ExportedGuest._fields[:-1]), gues
 def guests_of(tx: Tx, teams: Collection[str], cluster: str) -> list[ExportedGuest]:
     """Return the guests of some teams by VMID, optionally of one cluster."""
     query = _COLUMNS.where(matching_guests(teams, GuestFilter(cluster=cluster))).order_by(guests.c.vmid, guests.c.id)
-    return list(map(ExportedGuest._make, tx.tuples(query)))
+    return list(map(ExportedGuest._make, tx.connection.execute(query)))

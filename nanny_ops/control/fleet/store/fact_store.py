@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import ColumnElement, delete, select
 
@@ -28,8 +29,8 @@ class Fact:
     source: str
     privilege: str
     reason: str
-    at: int | None
-    told_at: int
+    at: datetime | None
+    told_at: datetime
 
 
 def put(tx: Tx, rows: Sequence[Fact]) -> None:

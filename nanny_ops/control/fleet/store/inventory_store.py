@@ -2,11 +2,12 @@
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import Row, Table, bindparam, delete, func, insert, select, update
 
-from nanny_ops.control.agents.store.reporting_agents_store import SECOND, is_unreported
+from nanny_ops.control.agents.store.reporting_agents_store import SILENCE, is_unreported
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.db.tables.patch import upkeep
@@ -22,7 +23,6 @@ from nanny_ops.control.db.tables.proxmox import (
     tasks,
 )
 from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
-from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 
 #: Maximum number of values in a statement, far below the limits of SQLite and PostgreSQL.
 CHUNK = 500
@@ -37,10 +37,10 @@ class Scope:
 
     scope: str
     team_id: str
-    created_at: int
+    created_at: datetime
     speaker: str | None = None
-    speaker_until: int | None = None
-    listed_at: int | None = None
+    speaker_until: datetime | None = None
+    listed_at: datetime | None = None
     undescribed: list[int] = field(default_factory=list)
 
 
@@ -52,10 +52,10 @@ class Reporter:
     team_id: str
     scope: str
     node: str
-    at: int
-    heard_at: int
-    until: int
-    lacking_at: int | None = None
+    at: datetime
+    heard_at: datetime
+    until: datetime
+    lacking_at: datetime | None = None
     usage: bytes | None = None
 
 
@@ -98,7 +98,7 @@ def reporters_by_agent(tx: Tx, ids: Collection[str]) -> dict[str, Reporter]:
     return {row.agent_id: Reporter(**row._mapping) for row in rows}
 
 
-def active_nodes(tx: Tx, key: str, now: int, except_agent: str) -> set[str]:
+def active_nodes(tx: Tx, key: str, now: datetime, except_agent: str) -> set[str]:
     """Return the nodes of a scope whose own agents are active, except the agent ``except_agent``."""
     condition = (reporters.c.scope == key) & (reporters.c.until >= now) & (reporters.c.agent_id != except_agent)
     joined = select(reporters.c.node).join(agents, agents.c.id == reporters.c.agent_id)
@@ -177,14 +177,14 @@ def delete_scope(tx: Tx, key: str) -> None:
         tx.connection.execute(delete(table).where(table.c.scope == key))
 
 
-def mark_unreported(tx: Tx, now: int) -> int:
+def mark_unreported(tx: Tx, now: datetime) -> int:
     """Mark all objects that no agent reports any more as unknown; return their number.
 
     They are unknown since the last report of their agent, or, if that agent now reports another scope, since their own.
     """
     marked = 0
     for table in (guests, nodes):
-        silent = (agents.c.status == "revoked") | (agents.c.last_seen < now - OFFLINE_AFTER * SECOND)
+        silent = (agents.c.status == "revoked") | (agents.c.last_seen < now - SILENCE)
         last_seen = select(agents.c.last_seen).where((agents.c.id == table.c.reported_by) & silent).scalar_subquery()
         chosen = table.c.unknown_since.is_(None) & table.c.gone_at.is_(None) & is_unreported(table, now)
         since = func.coalesce(last_seen, table.c.updated_at)
@@ -192,7 +192,7 @@ def mark_unreported(tx: Tx, now: int) -> int:
     return marked
 
 
-def delete_abandoned(tx: Tx, before: int) -> int:
+def delete_abandoned(tx: Tx, before: datetime) -> int:
     """Delete clusters and single nodes, with all their data, that have had no active agent since a time.
 
     Return their number.

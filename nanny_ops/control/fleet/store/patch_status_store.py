@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from datetime import datetime
 from itertools import starmap
 from typing import Any
 
@@ -10,6 +11,7 @@ from sqlalchemy import ColumnElement, bindparam, delete, false, func, insert, se
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations, packages
 from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.protocol.clock import EPOCH
 
 #: Maximum targets that a query names; beyond that whole clusters are read.
 MAX_KEYS_PER_QUERY = 1_000
@@ -42,12 +44,12 @@ class Upkeep:
     target: str
     team_id: str
     #: When all of its packages were last scanned, and by which order.
-    looked_at: int | None = None
+    looked_at: datetime | None = None
     operation_id: str | None = None
     #: The agent of that scan.
     agent_id: str | None = None
     #: When a scan was last tried, and the reason if it failed.
-    tried_at: int | None = None
+    tried_at: datetime | None = None
     trouble: str = ""
     #: The last report; keys of PatchReport.
     body: dict[str, Any] = field(default_factory=dict)
@@ -110,7 +112,7 @@ def rescope(tx: Tx, old: str, new: str) -> None:
     for row in tx.connection.execute(select(upkeep).where(upkeep.c.scope == old)).all():
         moved = Upkeep(**{**row._mapping, "scope": new})
         existing = find(tx, new, moved.target)
-        if existing is None or (existing.looked_at or 0) < (moved.looked_at or 0):
+        if existing is None or (existing.looked_at or EPOCH) < (moved.looked_at or EPOCH):
             put(tx, moved)
     tx.connection.execute(delete(upkeep).where(upkeep.c.scope == old))
 
@@ -145,7 +147,7 @@ def of_teams(
 def without_reports(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Upkeep]:
     """Return the patch status in some teams with empty bodies, which take most of the time to read."""
     columns = select(*(column for column in upkeep.c if column is not upkeep.c.body))
-    return {row[:2]: Upkeep(*row) for row in tx.tuples(columns.where(upkeep.c.team_id.in_(teams)))}
+    return {row[:2]: Upkeep(*row) for row in tx.connection.execute(columns.where(upkeep.c.team_id.in_(teams)))}
 
 
 def pending(
@@ -165,7 +167,9 @@ def pending(
     keys = (packages.c.target, packages.c.agent_id)
     counted = (func.count(), func.count(func.nullif(packages.c.security, false())), func.count(packages.c.security))
     found: dict[tuple[str, str], Pending] = {}
-    for target, agent_id, count, security, decided in tx.tuples(select(*keys, *counted).where(chosen).group_by(*keys)):
+    for target, agent_id, count, security, decided in tx.connection.execute(
+        select(*keys, *counted).where(chosen).group_by(*keys)
+    ):
         if agent_id not in members:  # revoked
             continue
         key, counts = (members[agent_id], target_key(agent_id, target)), Pending(count, security, count - decided)

@@ -5,6 +5,7 @@ Nodes and guests are identified within a scope: their cluster, or, outside a clu
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import cache
 from itertools import starmap
 from typing import Any
@@ -61,8 +62,8 @@ class Cluster:
     version: int
     body: dict[str, Any]
     reported_by: str
-    created_at: int
-    updated_at: int
+    created_at: datetime
+    updated_at: datetime
     other_ids: list[str] = field(default_factory=list)
 
 
@@ -80,11 +81,11 @@ class Node:
     pve_version: str
     body: dict[str, Any]
     reported_by: str
-    created_at: int
-    updated_at: int
-    state_since: int | None = None
-    unknown_since: int | None = None
-    gone_at: int | None = None
+    created_at: datetime
+    updated_at: datetime
+    state_since: datetime | None = None
+    unknown_since: datetime | None = None
+    gone_at: datetime | None = None
 
 
 @dataclass  # a frozen one takes five times as long to create
@@ -104,13 +105,13 @@ class Guest:
     tags: str
     body: dict[str, Any]
     reported_by: str
-    created_at: int
-    updated_at: int
-    moved_at: int | None = None
-    gone_at: int | None = None
-    told_at: int | None = None
-    state_since: int | None = None
-    unknown_since: int | None = None
+    created_at: datetime
+    updated_at: datetime
+    moved_at: datetime | None = None
+    gone_at: datetime | None = None
+    told_at: datetime | None = None
+    state_since: datetime | None = None
+    unknown_since: datetime | None = None
     pool: str | None = None
     lock: str | None = None
     template: bool | None = None
@@ -262,7 +263,7 @@ def node_page(
     status: str = "",
     fact: str = "",
     gone: bool | None = None,
-    now: int | None = None,
+    now: datetime | None = None,
 ) -> tuple[list[Node], int]:
     """Return a page of nodes by name, and how many there are; ``status`` is online, offline or unknown.
 
@@ -306,7 +307,7 @@ class GuestFilter:
     lock: str = ""
     template: bool | None = None
     fact: str = ""
-    now: int | None = None
+    now: datetime | None = None
 
 
 def guest_page(tx: Tx, teams: Collection[str], limit: int, offset: int, wanted: GuestFilter) -> tuple[list[Guest], int]:
@@ -354,7 +355,7 @@ def matching_guests(teams: Collection[str], wanted: GuestFilter) -> Condition:
     return chosen
 
 
-def _is_unknown(table: Table, now: int | None) -> Condition:
+def _is_unknown(table: Table, now: datetime | None) -> Condition:
     noted = table.c.unknown_since.is_not(None)
     return noted if now is None else noted | is_unreported(table, now)
 

@@ -1,6 +1,7 @@
 """Queries for selecting targets: the agent of each node, and known pending updates."""
 
 from collections.abc import Collection
+from datetime import datetime
 from itertools import starmap
 from operator import attrgetter
 from typing import NamedTuple
@@ -36,8 +37,8 @@ class GuestSummary(NamedTuple):
     ostype: str
     tags: str
     reported_by: str
-    gone_at: int | None
-    unknown_since: int | None
+    gone_at: datetime | None
+    unknown_since: datetime | None
     pool: str | None
     template: bool | None
 
@@ -57,7 +58,7 @@ class ListedGuest(NamedTuple):
     name: str
     node: str
     reported_by: str
-    unknown_since: int | None
+    unknown_since: datetime | None
 
 
 def reporting(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]:
@@ -86,7 +87,7 @@ def listed_guests(tx: Tx, teams: Collection[str]) -> list[ListedGuest]:
     """Return the teams' guests by VMID, without templates."""
     chosen = guests.c.team_id.in_(teams) & guests.c.gone_at.is_(None) & guests.c.template.is_not(True)
     query = select(*(guests.c[name] for name in ListedGuest._fields)).where(chosen)
-    return list(map(ListedGuest._make, tx.tuples(query.order_by(guests.c.vmid, guests.c.id))))
+    return list(map(ListedGuest._make, tx.connection.execute(query.order_by(guests.c.vmid, guests.c.id))))
 
 
 def all_guests(tx: Tx, teams: Collection[str]) -> list[Guest]:

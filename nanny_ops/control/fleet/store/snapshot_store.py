@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, Row, delete, func, insert, or_, select, update
@@ -21,7 +22,7 @@ MANAGED_STATES = ("made", "kept", "rolled_back")
 
 @dataclass(frozen=True, kw_only=True)
 class Snapshot:
-    """One row; ``scope`` is a cluster, or the agent of a node outside one. Instants in microseconds."""
+    """One row; ``scope`` is a cluster, or the agent of a node outside one."""
 
     id: str
     team_id: str
@@ -32,16 +33,16 @@ class Snapshot:
     name: str
     agent_id: str
     state: str
-    state_at: int
-    created_at: int
+    state_at: datetime
+    created_at: datetime
     storage: str = ""
     operation_id: str | None = None
     upid: str = ""
     reason: str = ""
     removed_by: str | None = None
-    made_at: int | None = None
-    seen_at: int | None = None
-    expires_at: int | None = None
+    made_at: datetime | None = None
+    seen_at: datetime | None = None
+    expires_at: datetime | None = None
 
 
 @dataclass(frozen=True)
@@ -64,7 +65,7 @@ class Filter:
     operation_id: str = ""
     kind: str = ""
     states: Sequence[str] = ()
-    before: int | None = None
+    before: datetime | None = None
     id_prefix: str = ""
 
 
@@ -109,7 +110,7 @@ def page(tx: Tx, teams: Collection[str], wanted: Filter, limit: int, offset: int
     return [Snapshot(**row._mapping) for row in rows], total
 
 
-def expired(tx: Tx, now: int, limit: int) -> list[Snapshot]:
+def expired(tx: Tx, now: datetime, limit: int) -> list[Snapshot]:
     """Return expired snapshots and backups made by our orders, oldest first."""
     due = snapshots.c.state.in_(MANAGED_STATES) & (snapshots.c.kind == "snapshot") & (snapshots.c.expires_at <= now)
     rows = tx.connection.execute(select(snapshots).where(due).order_by(snapshots.c.expires_at).limit(limit))
@@ -126,7 +127,7 @@ def guests_of(tx: Tx, rows: Collection[Snapshot]) -> dict[tuple[str, int], Row[A
     return found
 
 
-def in_use(tx: Tx, rows: Collection[Snapshot], now: int) -> set[str]:
+def in_use(tx: Tx, rows: Collection[Snapshot], now: datetime) -> set[str]:
     """Return the orders of some rows that may still roll back their guest: open ones, or with a held target."""
     found: set[str] = set()
     for chunk in chunks(sorted({row.operation_id for row in rows if row.operation_id})):
@@ -166,7 +167,7 @@ def rescope(tx: Tx, old: str, new: str) -> None:
             tx.connection.execute(update(snapshots).where(condition).values(scope=new))
 
 
-def delete_old(tx: Tx, before: int) -> int:
+def delete_old(tx: Tx, before: datetime) -> int:
     """Delete rows of snapshots that were gone before a time, a bounded number at once; return their number."""
     old = snapshots.c.state.not_in(EXISTING_STATES) & (snapshots.c.state_at < before)
     chunk = select(snapshots.c.id).where(old).limit(DELETE_BATCH)

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import ColumnElement, bindparam, delete, false, insert, select, update
 
@@ -27,9 +28,9 @@ class Storage:
     used: int | None
     total: int | None
     reported_by: str
-    created_at: int
-    updated_at: int
-    full_since: int | None = None
+    created_at: datetime
+    updated_at: datetime
+    full_since: datetime | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,7 +43,7 @@ class StorageFilter:
     status: str = ""
     name: str = ""
     full: bool | None = None
-    now: int | None = None
+    now: datetime | None = None
 
 
 def of_scope(tx: Tx, scope: str) -> dict[tuple[str, str], Storage]:
@@ -69,7 +70,7 @@ def drop(tx: Tx, ids: Sequence[str]) -> None:
         tx.connection.execute(delete(storages).where(storages.c.id.in_(ids)))
 
 
-def delete_old(tx: Tx, before: int) -> None:
+def delete_old(tx: Tx, before: datetime) -> None:
     """Delete storages that no agent has reported since a time."""
     tx.connection.execute(delete(storages).where(storages.c.updated_at < before))
 

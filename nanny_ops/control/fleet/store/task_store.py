@@ -25,10 +25,10 @@ class Task:
     about: str
     user: str
     status: str
-    started_at: int
-    ended_at: int | None
+    started_at: datetime
+    ended_at: datetime | None
     reported_by: str
-    created_at: int
+    created_at: datetime
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
@@ -11,9 +11,10 @@ from sqlalchemy import ColumnElement, FromClause, Table, and_, bindparam, delete
 from nanny_ops.control.db.columns import upsert
 from nanny_ops.control.db.database import DELETE_BATCH, Tx, oldest
 from nanny_ops.control.db.tables.proxmox import usage, usage_days, usage_progress
+from nanny_ops.protocol.clock import floor
 
-#: One hour in microseconds, the unit of a roll-up.
-HOUR = 3_600_000_000
+#: The unit of a roll-up.
+HOUR = timedelta(hours=1)
 
 
 @dataclass(frozen=True)
@@ -21,7 +22,7 @@ class Raw:
     """One packed reading."""
 
     scope: str
-    at: int
+    at: datetime
     agent_id: str
     part: int
     team_id: str
@@ -46,21 +47,21 @@ class Progress:
 
     scope: str
     team_id: str
-    done_until: int
+    done_until: datetime
 
 
 def add(tx: Tx, row: Raw) -> None:
     """Store a reading, unless it exists; its hour will be rolled up (again)."""
     statement = _insert(tx)
     tx.connection.execute(statement(usage).on_conflict_do_nothing().values(**vars(row)))
-    hour = row.at - row.at % HOUR
+    hour = floor(row.at, HOUR)
     begun = statement(usage_progress).values(scope=row.scope, team_id=row.team_id, done_until=hour)
     later = usage_progress.c.done_until > hour
     upsert = begun.on_conflict_do_update(index_elements=["scope"], set_={"done_until": hour}, where=later)
     tx.connection.execute(upsert)
 
 
-def between(tx: Tx, scope: str, teams: Collection[str], since: int, until: int, limit: int) -> Iterator[Raw]:
+def between(tx: Tx, scope: str, teams: Collection[str], since: datetime, until: datetime, limit: int) -> Iterator[Raw]:
     """Yield a scope's readings from ``since`` to before ``until``, newest first."""
     condition = (usage.c.scope == scope) & usage.c.team_id.in_(teams) & (usage.c.at >= since) & (usage.c.at < until)
     rows = tx.connection.execute(select(usage).where(condition).order_by(usage.c.at.desc()).limit(limit))
@@ -95,7 +96,7 @@ def progress(tx: Tx, scope: str) -> Progress | None:
     return None if row is None else Progress(**row._mapping)
 
 
-def due(tx: Tx, before: int) -> Progress | None:
+def due(tx: Tx, before: datetime) -> Progress | None:
     """Return the scope that is furthest behind with an hour to roll up that ended before a time."""
     waiting = usage_progress.c.done_until <= before - HOUR
     rows = select(usage_progress).where(waiting).order_by(usage_progress.c.done_until).limit(1)
@@ -103,13 +104,13 @@ def due(tx: Tx, before: int) -> Progress | None:
     return None if row is None else Progress(**row._mapping)
 
 
-def next_reading(tx: Tx, scope: str, since: int) -> int | None:
+def next_reading(tx: Tx, scope: str, since: datetime) -> datetime | None:
     """Return the time of a scope's next reading."""
     condition = (usage.c.scope == scope) & (usage.c.at >= since)
     return tx.connection.execute(select(func.min(usage.c.at)).where(condition)).scalar()
 
 
-def advance(tx: Tx, before: Progress, until: int) -> None:
+def advance(tx: Tx, before: Progress, until: datetime) -> None:
     """Store the progress of a scope, unless a late reading has reset it meanwhile."""
     condition = (usage_progress.c.scope == before.scope) & (usage_progress.c.done_until == before.done_until)
     tx.connection.execute(update(usage_progress).where(condition).values(done_until=until))

@@ -17,7 +17,7 @@ from nanny_ops.control.orders import output
 from nanny_ops.control.orders.store.output_store import Outputs, Stream
 from nanny_ops.control.patching import result
 from nanny_ops.errors import Conflict, NotFound
-from nanny_ops.protocol.clock import stamp_micros
+from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.operation import ENDED, OutputChunk, Status
 
 router = Router(tags=["output"])
@@ -108,7 +108,7 @@ async def _show(operation_id: str, person: AsPerson, control: Control, stream: S
     headers = {**HEADERS, "X-Operation-Status": order.status}
     if file is None:
         if order.outputs_dropped_at is not None:
-            raise NotFound(f"What the script printed was deleted on {stamp_micros(order.outputs_dropped_at)}.")
+            raise NotFound(f"What the script printed was deleted on {stamp_optional(order.outputs_dropped_at)}.")
         if Status(order.status) in ENDED:
             raise NotFound(f"The operation is {order.status} and left no {stream}.")
         return Response(b"", media_type="text/plain", headers=headers)

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import bindparam, delete, func, insert, select, update
 
@@ -28,8 +29,8 @@ class Breaker:
     team_id: str
     failures: int
     reason: str
-    failed_at: int
-    opened_at: int | None = None
+    failed_at: datetime
+    opened_at: datetime | None = None
 
 
 def lock(tx: Tx, agent_id: str) -> None:

@@ -1,5 +1,7 @@
 """Running and waiting orders of one cluster, or of one standalone host."""
 
+from datetime import datetime
+
 from sqlalchemy import bindparam, func
 
 from nanny_ops.control.db.database import Tx
@@ -22,7 +24,7 @@ def scope_of(tx: Tx, agent_id: str) -> str:
     return tx.connection.execute(CLUSTER_OF, {"agent": agent_id}).scalar() or agent_id
 
 
-def running(tx: Tx, scope: str, kind: str, now: int) -> list[StoredOrder]:
+def running(tx: Tx, scope: str, kind: str, now: datetime) -> list[StoredOrder]:
     """Return the orders of a kind for which a target is held."""
     return [
         StoredOrder(**row._mapping)
@@ -30,7 +32,7 @@ def running(tx: Tx, scope: str, kind: str, now: int) -> list[StoredOrder]:
     ]
 
 
-def list_queued(tx: Tx, scope: str, kind: str, now: int, queued_since: int) -> list[StoredOrder]:
+def list_queued(tx: Tx, scope: str, kind: str, now: datetime, queued_since: datetime) -> list[StoredOrder]:
     """Return the orders of a kind that have asked to start since an instant and must wait, the oldest first."""
     rows = tx.connection.execute(_QUEUED, {"scope": scope, "kind": kind, "now": now, "since": queued_since})
     return [StoredOrder(**row._mapping) for row in rows]

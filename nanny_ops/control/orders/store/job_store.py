@@ -5,6 +5,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, fields
+from datetime import datetime
 
 from sqlalchemy import bindparam, select, update
 
@@ -23,7 +24,7 @@ class OpenJob:
     target: str
     claim: str | None
     lease_token: int
-    updated_at: int
+    updated_at: datetime
 
 
 #: Built once: it runs after every commit that logs events. The first condition selects the index of agents.
@@ -47,7 +48,7 @@ def lock(tx: Tx, order_id: str) -> StoredOrder | None:
     return None if row is None else StoredOrder(**row._mapping)
 
 
-def change_claimed(tx: Tx, holder: str, ids: Collection[str], **values: int | None) -> None:
+def change_claimed(tx: Tx, holder: str, ids: Collection[str], **values: datetime | None) -> None:
     """Change those of these jobs that a process still runs."""
     held = operations.c.id.in_(ids) & (operations.c.claim == holder) & (operations.c.status == Status.RUNNING)
     tx.connection.execute(update(operations).where(held).values(**values))

@@ -1,5 +1,7 @@
 """Which order holds a target, which ones wait for it, and which leases have expired."""
 
+from datetime import datetime
+
 from sqlalchemy import BindParameter, ColumnElement, bindparam, case, func, select, text
 
 from nanny_ops.control.db.database import Tx
@@ -51,19 +53,19 @@ def scope_of(tx: Tx, agent_id: str, vmid: int | None) -> str:
     return (tx.connection.execute(CLUSTER_OF, {"agent": agent_id}).scalar() if vmid is not None else None) or agent_id
 
 
-def on_target(tx: Tx, scope: str, target: str, now: int) -> StoredOrder | None:
+def on_target(tx: Tx, scope: str, target: str, now: datetime) -> StoredOrder | None:
     """Return the order that a target is held for, if any."""
     row = tx.connection.execute(_HOLDER, {"scope": scope, "target": target, "now": now}).first()
     return None if row is None else StoredOrder(**row._mapping)
 
 
-def waiting(tx: Tx, scope: str, target: str, now: int, queued_since: int) -> list[StoredOrder]:
+def waiting(tx: Tx, scope: str, target: str, now: datetime, queued_since: datetime) -> list[StoredOrder]:
     """Return the orders that have asked for a target since an instant and wait for it, the oldest first."""
     rows = tx.connection.execute(_WAITERS, {"scope": scope, "target": target, "now": now, "since": queued_since})
     return [StoredOrder(**row._mapping) for row in rows]
 
 
-def list_expired(tx: Tx, now: int, limit: int) -> list[StoredOrder]:
+def list_expired(tx: Tx, now: datetime, limit: int) -> list[StoredOrder]:
     """Return running orders whose lease has expired and that are not marked yet."""
     rows = tx.connection.execute(tx.held(_EXPIRED, pass_over=True), {"now": now, "most": limit})
     return [StoredOrder(**row._mapping) for row in rows]

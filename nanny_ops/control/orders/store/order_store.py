@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from functools import cache
 from typing import Any, TypeVar, get_args
 
@@ -14,7 +15,7 @@ from nanny_ops.protocol.operation import OPEN, AnyKind
 
 T = TypeVar("T")
 #: The expiry of orders that do not expire: the year 9999.
-NEVER = 253_370_764_800_000_000
+NEVER = datetime(9999, 1, 1, tzinfo=UTC)
 #: Prefixes of ids, for kinds where that is not their name.
 ID_PREFIXES = {"generation": "gen", "synthetic": "synth", "investigation": "inv", "playbook": "run"}
 #: Built once: on the path of every order the building of a statement costs more than its execution.
@@ -79,29 +80,29 @@ class StoredOrder:
     target: str
     request: dict[str, Any]
     created_by: str
-    created_at: int
-    updated_at: int
-    expires_at: int
+    created_at: datetime
+    updated_at: datetime
+    expires_at: datetime
     outcome: str | None = None
     reason: str = ""
     vmid: int | None = None
     script_id: str | None = None
     result: dict[str, Any] | None = field(default=None)
-    delivered_at: int | None = None
-    started_at: int | None = None
-    finished_at: int | None = None
+    delivered_at: datetime | None = None
+    started_at: datetime | None = None
+    finished_at: datetime | None = None
     lease_token: int = 0
-    lease_until: int | None = None
+    lease_until: datetime | None = None
     claim: str | None = None
-    silent_at: int | None = None
-    held_until: int | None = None
-    asked_at: int | None = None
+    silent_at: datetime | None = None
+    held_until: datetime | None = None
+    asked_at: datetime | None = None
     request_key: str | None = None
     request_digest: str | None = None
     #: The batch, or else the parent order, that has placed it.
     batch_id: str | None = None
     parent_id: str | None = None
-    outputs_dropped_at: int | None = None
+    outputs_dropped_at: datetime | None = None
 
     @property
     def spec(self) -> CommonSpec:
@@ -174,7 +175,7 @@ def open_of_kind(tx: Tx, team_id: str, kind: str) -> list[StoredOrder]:
     return [StoredOrder(**row._mapping) for row in rows]
 
 
-def by_request_key(tx: Tx, key: str, since: int) -> StoredOrder | None:
+def by_request_key(tx: Tx, key: str, since: datetime) -> StoredOrder | None:
     """Find the newest order with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
@@ -211,7 +212,7 @@ def page(
     return [StoredOrder(**row._mapping) for row in rows], total
 
 
-def overdue(tx: Tx, now: int, limit: int) -> list[StoredOrder]:
+def overdue(tx: Tx, now: datetime, limit: int) -> list[StoredOrder]:
     """Return open orders whose expiry has passed, oldest first."""
     rows = tx.connection.execute(tx.held(OVERDUE, pass_over=True), {"now": now, "most": limit})
     return [StoredOrder(**row._mapping) for row in rows]

@@ -1,6 +1,7 @@
 """Find and delete old orders, with the rows that belong to them."""
 
 from collections.abc import Collection, Iterator
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import Column, delete, exists, or_, select, update
@@ -21,7 +22,7 @@ OWNED_TABLES = (corpus_documents, package_changes, patch_reports, rollout_target
 REFERENCE_COLUMNS = frozenset({"operation_id", "removed_by"})
 
 
-def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
+def with_outputs(tx: Tx, before: datetime, limit: int) -> list[str]:
     """Return orders with output that ended before an instant and whose outputs were not dropped yet, oldest first."""
     chosen = operations.c.outputs_dropped_at.is_(None) & (operations.c.finished_at < before)
     chosen &= operations.c.kind != "playbook"
@@ -34,12 +35,12 @@ def with_outputs(tx: Tx, before: int, limit: int) -> list[str]:
     return list(tx.connection.execute(tx.held(oldest, pass_over=True)).scalars())
 
 
-def mark_outputs_dropped(tx: Tx, ids: Collection[str], now: int) -> None:
+def mark_outputs_dropped(tx: Tx, ids: Collection[str], now: datetime) -> None:
     """Record that the output of these orders was deleted."""
     tx.connection.execute(update(operations).where(operations.c.id.in_(ids)).values(outputs_dropped_at=now))
 
 
-def old(tx: Tx, before: int, now: int, limit: int) -> list[str]:
+def old(tx: Tx, before: datetime, now: datetime, limit: int) -> list[str]:
     """Return orders that ended before an instant and to which nothing refers any more, oldest first.
 
     The orders of a batch or parent are deleted when all of them are old, so that its summary stays correct. Playbook
@@ -69,7 +70,7 @@ def drop(tx: Tx, ids: Collection[str]) -> None:
     tx.connection.execute(delete(operations).where(operations.c.id.in_(ids)))
 
 
-def drop_batches(tx: Tx, before: int, limit: int) -> int:
+def drop_batches(tx: Tx, before: datetime, limit: int) -> int:
     """Drop batches that were placed before an instant and have no orders any more; return how many."""
     empty = ~exists().where(operations.c.batch_id == patch_batches.c.id)
     oldest = select(patch_batches.c.id).where((patch_batches.c.created_at < before) & empty)

@@ -12,7 +12,6 @@ from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
 
 router = Router(prefix="/api/package-exceptions", tags=["patches"])
@@ -66,9 +65,7 @@ async def list_package_exceptions(
     """List exceptions, newest first, including ended ones."""
     now = control.clock()
     found, total = await control.database.read(
-        lambda tx: hold_store.page(
-            tx, person.teams, paging.limit, paging.offset, micros(now) if active else None, id_prefix
-        )
+        lambda tx: hold_store.page(tx, person.teams, paging.limit, paging.offset, now if active else None, id_prefix)
     )
     return paging.of([hold_admin.to_response(row, now) for row in found], total)
 

@@ -21,6 +21,7 @@ from nanny_ops.control.patching.api import batch as batch_api
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.review_store import changes
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.patch import PatchTerms
 
 router = make_router("/console/batches")
@@ -85,7 +86,7 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
             "completed": sum(row.status == "completed" for row in orders),
             "changes": changes(tx, batch.id) if shown.state == "ended" else [],
             "left": patch_review.count_skipped(tx, orders) if shown.state == "ended" else [],
-            "watched": min(running, key=lambda row: row.started_at or 0, default=None),
+            "watched": min(running, key=lambda row: row.started_at or EPOCH, default=None),
         }
 
     values = await visit.control.database.read(read)

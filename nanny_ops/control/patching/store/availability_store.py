@@ -1,5 +1,6 @@
 """Queries that decide whether a host or guest may go down. The statements are built once: each order needs them."""
 
+from datetime import datetime
 from itertools import starmap
 from typing import Any, NamedTuple
 
@@ -58,7 +59,7 @@ class Host(NamedTuple):
 
     agent: Agent
     node: str | None
-    heard_at: int | None
+    heard_at: datetime | None
 
 
 class ClusterState(NamedTuple):
@@ -109,7 +110,9 @@ def tags_in_use(tx: Tx, team_id: str) -> tuple[list[tuple[str, str]], list[tuple
     of_hosts = select(_AGENT_SCOPE, agents.c.tags).where(_ACTIVE)
     cached = cached_summaries(tx, team_id)
     return (
-        tx.tuples(of_guests) if cached is None else [(guest.scope, guest.tags) for guest in cached],
+        list(tx.connection.execute(of_guests).tuples())
+        if cached is None
+        else [(guest.scope, guest.tags) for guest in cached],
         [(row[0], row[1]) for row in tx.connection.execute(of_hosts, {"team": team_id}).all()],
     )
 
@@ -127,7 +130,7 @@ def votes(tx: Tx, scope: str) -> dict[str, tuple[int, bool]]:
     return {name: (1 if own is None else own, bool(online) and unknown is None) for name, own, online, unknown in rows}
 
 
-def targets_in_change(tx: Tx, team_id: str, now: int) -> dict[tuple[str, str], str]:
+def targets_in_change(tx: Tx, team_id: str, now: datetime) -> dict[tuple[str, str], str]:
     """Return the targets that an order is changing, or may still be, each with the kind of the order."""
     return {
         (row.scope, target_key(row.agent_id, row.target)): row.kind

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from sqlalchemy import ColumnElement, Row, func, insert, select, text, update
@@ -24,8 +25,8 @@ class Batch:
     skipped: list[dict[str, Any]]
     placed: int
     created_by: str
-    created_at: int
-    cancelled_at: int | None = None
+    created_at: datetime
+    cancelled_at: datetime | None = None
     request_key: str | None = None
     request_digest: str | None = None
 
@@ -40,7 +41,7 @@ def get(tx: Tx, key: str, teams: Collection[str]) -> Batch | None:
     return _batch(tx.connection.execute(select(rows).where((rows.c.id == key) & rows.c.team_id.in_(teams))).first())
 
 
-def by_request_key(tx: Tx, key: str, since: int) -> Batch | None:
+def by_request_key(tx: Tx, key: str, since: datetime) -> Batch | None:
     """Find the newest batch with this key since an instant, and lock the key against concurrent requests."""
     if tx.connection.dialect.name == "postgresql":
         tx.connection.execute(text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))"), {"key": key})
@@ -82,13 +83,13 @@ def summaries(tx: Tx, ids: Collection[str]) -> dict[str, list[tuple[str, str | N
     return found
 
 
-def holds_targets(tx: Tx, key: str, now: int) -> bool:
+def holds_targets(tx: Tx, key: str, now: datetime) -> bool:
     """Return whether an order of a batch holds its target."""
     held = (operations.c.batch_id == key) & (operations.c.held_until > now)
     return tx.connection.execute(select(operations.c.id).where(held).limit(1)).first() is not None
 
 
-def cancel(tx: Tx, key: str, now: int) -> None:
+def cancel(tx: Tx, key: str, now: datetime) -> None:
     """Mark a batch as cancelled."""
     tx.connection.execute(update(rows).where(rows.c.id == key).values(cancelled_at=now))
 
@@ -97,7 +98,7 @@ def _batch(row: Row[Any] | None) -> Batch | None:
     return None if row is None else Batch(**row._mapping)
 
 
-def has_work_before(tx: Tx, order: StoredOrder, unfetched_since: int) -> bool:
+def has_work_before(tx: Tx, order: StoredOrder, unfetched_since: datetime) -> bool:
     """Return whether an older order of the same batch is open; one that no agent has fetched counts only for a time."""
     earlier = (operations.c.batch_id == order.batch_id) & (operations.c.created_at < order.created_at)
     earlier &= operations.c.status.in_(OPEN) & operations.c.silent_at.is_(None)

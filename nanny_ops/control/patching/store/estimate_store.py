@@ -1,24 +1,27 @@
 """How long past orders took."""
 
+from datetime import datetime, timedelta
 from functools import cache
 from typing import Any
 
 from sqlalchemy import Select, bindparam, case, func, select
 
+from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
+from nanny_ops.protocol.clock import TICK
 from nanny_ops.protocol.operation import Outcome
 
 
 def longest(
-    tx: Tx, team_id: str, kind: str, mode: str, since: int, last: int, agent_id: str = ""
-) -> dict[tuple[str, str], int]:
-    """Return by scope and target, as in ``Upkeep``, the microseconds of the longest of its last successful orders."""
+    tx: Tx, team_id: str, kind: str, mode: str, since: datetime, last: int, agent_id: str = ""
+) -> dict[tuple[str, str], timedelta]:
+    """Return by scope and target, as in ``Upkeep``, the duration of the longest of its last successful orders."""
     values = {"team": team_id, "kind": kind, "mode": mode, "since": since, "last": last, "agent": agent_id}
-    found: dict[tuple[str, str], int] = {}
+    found: dict[tuple[str, str], timedelta] = {}
     for row in tx.connection.execute(_query(of_mode=bool(mode), of_agent=bool(agent_id)), values):
-        length = min(row.took, int(row.own * 1000)) if row.own else row.took
-        found[row.scope, row.target] = max(length, found.get((row.scope, row.target), 0))
+        length = TICK * (min(row.took, int(row.own * 1000)) if row.own else row.took)
+        found[row.scope, row.target] = max(length, found.get((row.scope, row.target), length))
     return found
 
 
@@ -37,7 +40,7 @@ def _query(*, of_mode: bool, of_agent: bool) -> Select[Any]:
         chosen &= operations.c.request["mode"].as_string() == bindparam("mode")
     age = func.row_number().over(partition_by=(scope, target), order_by=operations.c.finished_at.desc())
     # A result may be delivered long after the end; the agent's own measure, in milliseconds, is then the shorter one.
-    duration = (operations.c.finished_at - operations.c.started_at).label("took")
+    duration = (as_number(operations.c.finished_at) - as_number(operations.c.started_at)).label("took")
     own = operations.c.result["duration"].as_float().label("own")
     columns = select(scope.label("scope"), target.label("target"), duration, own, age.label("age"))
     past = columns.join_from(operations, agents).where(chosen).subquery()

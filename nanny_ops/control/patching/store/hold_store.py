@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 
 from sqlalchemy import BindParameter, ColumnElement, bindparam, func, insert, or_, select, text, update
 
@@ -12,7 +13,7 @@ from nanny_ops.control.db.transaction import has_prefix
 from nanny_ops.control.fleet.store.inventory_store import chunks
 
 
-def _active(now: int | BindParameter[int]) -> ColumnElement[bool]:
+def _active(now: datetime | BindParameter[datetime]) -> ColumnElement[bool]:
     return rows.c.removed_at.is_(None) & or_(rows.c.expires_at.is_(None), rows.c.expires_at > now)
 
 
@@ -35,9 +36,9 @@ class HeldPackage:
     package: str
     reason: str
     created_by: str
-    created_at: int
-    expires_at: int | None = None
-    removed_at: int | None = None
+    created_at: datetime
+    expires_at: datetime | None = None
+    removed_at: datetime | None = None
 
 
 @dataclass(frozen=True)
@@ -78,7 +79,7 @@ def get(tx: Tx, key: str, teams: Collection[str]) -> HeldPackage | None:
 
 
 def page(
-    tx: Tx, teams: Collection[str], limit: int, offset: int, active_at: int | None, id_prefix: str = ""
+    tx: Tx, teams: Collection[str], limit: int, offset: int, active_at: datetime | None, id_prefix: str = ""
 ) -> tuple[list[HeldPackage], int]:
     """Return a page, newest first, and the total number; ``active_at`` selects those in effect at a time."""
     chosen: ColumnElement[bool] = rows.c.team_id.in_(teams)
@@ -91,17 +92,17 @@ def page(
     return found, tx.connection.execute(select(func.count()).select_from(rows).where(chosen)).scalar_one()
 
 
-def active(tx: Tx, team_id: str, now: int) -> list[HeldPackage]:
+def active(tx: Tx, team_id: str, now: datetime) -> list[HeldPackage]:
     """Return all exceptions in effect in a team, oldest first."""
     return tx.found(("exceptions", team_id, now), lambda: _read_active(tx, team_id, now))
 
 
-def _read_active(tx: Tx, team_id: str, now: int) -> list[HeldPackage]:
+def _read_active(tx: Tx, team_id: str, now: datetime) -> list[HeldPackage]:
     found = tx.connection.execute(_ACTIVE_OF_TEAM, {"team": team_id, "now": now})
     return [HeldPackage(**row._mapping) for row in found]
 
 
-def remove(tx: Tx, key: str, now: int) -> None:
+def remove(tx: Tx, key: str, now: datetime) -> None:
     """Mark an exception as ended."""
     tx.connection.execute(update(rows).where(rows.c.id == key).values(removed_at=now))
 

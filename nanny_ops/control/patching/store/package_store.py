@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, NamedTuple
 
 from sqlalchemy import ColumnElement, Integer, Select, case, cast, delete, func, insert, select, update
@@ -27,7 +28,7 @@ class Package:
     candidate: str
     security: bool | None
     operation_id: str
-    seen_at: int
+    seen_at: datetime
     #: Why the last order did not install the candidate, as ``RemainingPackage.why``, or ``rolled_back``.
     left_because: str = ""
 
@@ -56,7 +57,7 @@ def remember(tx: Tx, rows: Collection[Package]) -> None:
 
 
 def mark_up_to_date(
-    tx: Tx, agent_id: str, target: str, settled: Collection[Package], order_id: str, seen_at: int
+    tx: Tx, agent_id: str, target: str, settled: Collection[Package], order_id: str, seen_at: datetime
 ) -> None:
     """Mark pending packages of a target as up to date; delete those that were only planned."""
     condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
@@ -117,10 +118,10 @@ class PackageOnTarget(NamedTuple):
     target: str
     agent_id: str
     operation_id: str
-    seen_at: int
+    seen_at: datetime
     left_because: str
     hostname: str
-    last_seen: int | None
+    last_seen: datetime | None
     status: str
     guest_id: str | None
     guest_name: str | None

@@ -1,5 +1,7 @@
 """Reboots that are open on a target, and those that still wait for a proof."""
 
+from datetime import datetime
+
 from sqlalchemy import bindparam, func, select
 
 from nanny_ops.control.db.database import Tx
@@ -35,7 +37,7 @@ _OF_SCOPE = _UNCONFIRMED.join(agents, agents.c.id == operations.c.agent_id).wher
 )
 
 
-def list_unconfirmed(tx: Tx, since: int, scope: str = "") -> list[StoredOrder]:
+def list_unconfirmed(tx: Tx, since: datetime, scope: str = "") -> list[StoredOrder]:
     """Return acknowledged reboots without a proof whose deadline is later than an instant.
 
     ``scope`` narrows them down to those of a cluster, or of an agent outside one.

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection
+from datetime import datetime
 
 from sqlalchemy import select
 
@@ -23,7 +24,7 @@ def of_parents(tx: Tx, parent_ids: Collection[str]) -> dict[str, list[StoredOrde
     return found
 
 
-def recent(tx: Tx, teams: Collection[str], since: int, limit: int) -> list[StoredOrder]:
+def recent(tx: Tx, teams: Collection[str], since: datetime, limit: int) -> list[StoredOrder]:
     """Return the completed ones that ended since an instant, newest first."""
     chosen = operations.c.team_id.in_(teams), operations.c.status == "completed", operations.c.finished_at >= since
     query = select(operations).where(*chosen, CAUSE.is_not(None)).order_by(operations.c.finished_at.desc())

@@ -5,12 +5,14 @@ playbook, and ``updated_at`` is when that control plane last checked on them.
 """
 
 from collections.abc import Collection
+from datetime import datetime
 
 from sqlalchemy import bindparam, func, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import GOOD, OPEN, Status
 
 #: The first condition selects the index of agents.
@@ -34,7 +36,7 @@ def open_of(tx: Tx, home: str) -> list[StoredOrder]:
     return [StoredOrder(**row._mapping) for row in tx.connection.execute(OPEN_OF, {"home": home})]
 
 
-def unattended(tx: Tx, since: int) -> list[StoredOrder]:
+def unattended(tx: Tx, since: datetime) -> list[StoredOrder]:
     """Return the running runs of any home that were not updated since an instant."""
     stale = RUNS & (operations.c.status == Status.RUNNING) & (operations.c.updated_at < since)
     return [StoredOrder(**row._mapping) for row in tx.connection.execute(select(operations).where(stale))]
@@ -51,7 +53,7 @@ def count_pending(tx: Tx, home: str) -> int:
     return tx.connection.execute(select(func.count()).select_from(operations).where(pending)).scalar_one()
 
 
-def successful(tx: Tx, team_id: str, playbook: str, since: int) -> list[StoredOrder]:
+def successful(tx: Tx, team_id: str, playbook: str, since: datetime) -> list[StoredOrder]:
     """Return a team's runs of a playbook that succeeded since an instant, newest first."""
     chosen = RUNS & (operations.c.team_id == team_id) & (operations.c.script_id == playbook)
     chosen &= operations.c.outcome.in_(GOOD) & (operations.c.finished_at >= since)
@@ -59,12 +61,12 @@ def successful(tx: Tx, team_id: str, playbook: str, since: int) -> list[StoredOr
     return [StoredOrder(**row._mapping) for row in tx.connection.execute(newest)]
 
 
-def old(tx: Tx, home: str, before: int, limit: int) -> list[str]:
+def old(tx: Tx, home: str, before: datetime, limit: int) -> list[str]:
     """Return the ended runs of a home that are older than an instant, or not among the ``limit`` newest."""
     ended = RUNS & (operations.c.claim == home) & operations.c.status.not_in(OPEN)
     query = select(operations.c.id, operations.c.finished_at).where(ended)
     found = tx.connection.execute(query.order_by(operations.c.finished_at.desc(), operations.c.id))
-    return [row.id for place, row in enumerate(found) if place >= limit or (row.finished_at or 0) < before]
+    return [row.id for place, row in enumerate(found) if place >= limit or (row.finished_at or EPOCH) < before]
 
 
 def unknown(tx: Tx, ids: Collection[str]) -> list[str]:

@@ -1,6 +1,7 @@
 """The pending packages of a team's targets, for plans."""
 
 from collections.abc import Collection
+from datetime import datetime
 
 from sqlalchemy import ColumnElement, func, or_, select
 
@@ -30,7 +31,7 @@ def pending(tx: Tx, team_id: str, scope: str, prefixes: Collection[str] = ()) ->
     return found
 
 
-def last_listed(tx: Tx, team_id: str, scope: str) -> dict[str, int]:
+def last_listed(tx: Tx, team_id: str, scope: str) -> dict[str, datetime]:
     """Return when a dry run last listed a pending package of each target of a scope."""
     newest = func.max(packages.c.seen_at)
     query = select(packages.c.agent_id, packages.c.target, newest).where(_is_pending(team_id, scope))

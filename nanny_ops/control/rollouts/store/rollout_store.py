@@ -3,6 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, fields
+from datetime import datetime
 from itertools import starmap
 from typing import Any, TypedDict
 
@@ -45,10 +46,10 @@ class Progress:
     rings: list[RingProgress] = field(default_factory=list)
     plan_hash: str = ""
     approvals: list[dict[str, str]] = field(default_factory=list)
-    approval_expires_at: int | None = None
-    until: int | None = None
-    window_end: int | None = None
-    bake_until: int | None = None
+    approval_expires_at: datetime | None = None
+    until: datetime | None = None
+    window_end: datetime | None = None
+    bake_until: datetime | None = None
 
 
 @dataclass
@@ -70,7 +71,7 @@ class Target:
     outcome: str | None = None
     reason: str = ""
     orders: dict[str, str] = field(default_factory=dict)
-    waiting_since: int | None = None
+    waiting_since: datetime | None = None
 
     @property
     def place(self) -> tuple[str, str]:

@@ -7,12 +7,15 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, delete, func, insert, select
 
+from nanny_ops.control.db.columns import Instant, pack_times, unpack_times
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.schedule import offline_orders as rows
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import OPEN
+
+_TIMES = [column.name for column in operations.c if isinstance(column.type, Instant)]
 
 
 @dataclass(frozen=True)
@@ -31,13 +34,16 @@ class OfflineOrder:
 def put(tx: Tx, orders: Sequence[OfflineOrder]) -> None:
     """Store orders, replacing those with the same IDs."""
     tx.connection.execute(delete(rows).where(rows.c.id.in_([order.id for order in orders])))
-    tx.execute(insert(rows), *map(vars, orders))
+    tx.execute(insert(rows), *({**vars(order), "draft": pack_times(order.draft)} for order in orders))
 
 
 def filter_by(tx: Tx, **values: Any) -> list[OfflineOrder]:
     """Return the orders with these values of columns."""
     query = select(rows).filter_by(**values).order_by(rows.c.place)
-    return [OfflineOrder(**row._mapping) for row in tx.connection.execute(query)]
+    return [
+        OfflineOrder(**{**row._asdict(), "draft": unpack_times(row.draft, _TIMES)})
+        for row in tx.connection.execute(query)
+    ]
 
 
 def open_orders(tx: Tx, run: Run) -> list[StoredOrder]:

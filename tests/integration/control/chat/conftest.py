@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.clock import micros, now
+from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import Server
 from tests.support.conversation import make_plane, new_person
 
@@ -25,7 +25,7 @@ def shared_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 def plane(shared_plane: Server) -> Server:
     """Return the control plane of this process, with an agent that is online."""
     # The agent would be offline 15 minutes after the first test.
-    shared_plane.in_store(lambda tx: agent_store.change(tx, "a1", last_seen=micros(now())))
+    shared_plane.in_store(lambda tx: agent_store.change(tx, "a1", last_seen=now()))
     return shared_plane
 
 

@@ -17,6 +17,7 @@ from nanny_ops.control.chat.api import socket_connection as socket_connection_ap
 from nanny_ops.control.chat.api.websocket import hub_of
 from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.events.store import event_store
+from nanny_ops.protocol.clock import from_micros
 from tests.support.served_app import FRONTEND, PATIENCE, ServedApp, close_code, receive, send, until, wait_for
 
 
@@ -179,7 +180,7 @@ def test_a_slow_reader_is_closed_and_resumes_without_loss(plane: ServedApp, monk
     monkeypatch.setattr(socket_connection_api, "BATCH", 10)
     chunks, frames = [("message.delta", {"text": "x" * 100_000, "index": index}) for index in range(200)], []
     with plane.socket(user, max_queue=1) as slow, suppress(ConnectionClosed):
-        database.write_now(lambda tx: event_store.emit_all(tx, run, chunks, 1))
+        database.write_now(lambda tx: event_store.emit_all(tx, run, chunks, from_micros(1)))
         plane.control.bus.wake()
         wait_for(lambda: user.id not in hub.by_user)
         while True:

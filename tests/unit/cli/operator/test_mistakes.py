@@ -18,6 +18,7 @@ from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.prune import KeptSnapshot, Pruning
 from tests.support.operator_client import EMAIL
 from tests.unit.cli.operator.support.test_repetition import COMMANDS
@@ -83,7 +84,7 @@ def test_a_plan_without_targets_names_the_tag(run: Run) -> None:
 def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
     started = [fleet_events.Change("guest.started", f"lxc/{vmid}", "") for vmid in (100, 101)]
     fleet.app.state.control.database.write_now(
-        lambda tx: fleet_events.emit(tx, fleet_events.Place(TEAM, "", None, ""), started, 1)
+        lambda tx: fleet_events.emit(tx, fleet_events.Place(TEAM, "", None, ""), started, from_micros(1))
     )
     run("patch run --guest web2")
     placed = answer(run, "patch run --agent pve1 --guest web1")

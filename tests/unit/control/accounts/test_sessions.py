@@ -15,15 +15,13 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import agent_decision
 from nanny_ops.errors import AgentRevoked, Forbidden, TokenExpired, TokenInvalid
-from nanny_ops.protocol.clock import TICK, micros, now
+from nanny_ops.protocol.clock import TICK, now
 
 RING = Keyring(b"k" * 32)
 
 
 async def agent_token(database: Database) -> str:
-    row = agent_store.Agent(
-        "agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", micros(now())
-    )
+    row = agent_store.Agent("agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "linux", [], "active", now())
     await database.write(lambda tx: agent_store.add(tx, row))
     return RING.access_token("agent-1", "agent", now())
 

@@ -6,7 +6,6 @@ from nanny_ops.control.activity import order_history
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PatchRequest
 from tests.unit.control.batch_site import PERSON, build
 
@@ -16,7 +15,7 @@ def add_ended(
 ) -> None:
     def write(tx: Tx) -> None:
         placed, _ = order_service.place(tx, PERSON, "patch", PatchRequest(agent_id="a1", vmid=vmid, mode=mode), "", at)
-        order_store.change(tx, placed.id, status=status, finished_at=micros(at), **fields)
+        order_store.change(tx, placed.id, status=status, finished_at=at, **fields)
 
     database.write_now(write)
 

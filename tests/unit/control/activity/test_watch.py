@@ -19,7 +19,6 @@ from nanny_ops.control.patching.result import OutputSize
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, Step
@@ -140,7 +139,7 @@ async def test_a_late_result_follows_what_was_believed(site: Site) -> None:
 
 
 async def test_a_batch_has_one_position_for_all_its_orders(site: Site) -> None:
-    batch = Batch("batch-1", team_store.DEFAULT, {}, [], 2, "user-1", micros(site.now))
+    batch = Batch("batch-1", team_store.DEFAULT, {}, [], 2, "user-1", site.now)
     site.database.write_now(lambda tx: batch_store.add(tx, batch))
     for name, target in (("patch-1", "lxc:100"), ("patch-2", "lxc:102")):
         site.place(name, batch_id=batch.id, target=target, vmid=int(target[4:]))

@@ -23,7 +23,7 @@ from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store import batch_store, patch_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import from_micros, micros, stamp
+from nanny_ops.protocol.clock import TICK, stamp
 from nanny_ops.protocol.enrollment import DeviceAuthStart
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.patch import PackageChange
@@ -34,11 +34,11 @@ from tests.unit.control.cost import cost_of
 def test_old_events_codes_and_tokens_are_dropped(database: Database, now: datetime) -> None:
     def fill(tx: Tx) -> str:
         for age in (0, 31):
-            at = micros(now - timedelta(days=age))
+            at = now - timedelta(days=age)
             event_store.log(
                 tx, team_id=team_store.DEFAULT, topic="t", subject="s", kind="create", payload={"age": age}, at=at
             )
-            user_store.revoke_token(tx, f"jti-{age}", from_micros(at + 1))
+            user_store.revoke_token(tx, f"jti-{age}", at + TICK)
         return enrollment.start(tx, DeviceAuthStart(), "192.0.2.1", "", now - timedelta(days=2)).user_code
 
     old_code = database.write_now(fill)
@@ -51,10 +51,10 @@ def test_old_events_codes_and_tokens_are_dropped(database: Database, now: dateti
 
 
 def test_a_mountain_of_old_rows_goes_in_steps(database: Database, now: datetime) -> None:
-    old, young = micros(now - timedelta(days=40)), micros(now)
+    old, young = now - timedelta(days=40), now
     row = {"team_id": team_store.DEFAULT, "topic": "t", "subject": "s", "kind": "k", "payload": {}}
     due = DELETE_BATCH + 10
-    rows = [{**row, "at": old + number} for number in range(due)] + [{**row, "at": young}]
+    rows = [{**row, "at": old + number * TICK} for number in range(due)] + [{**row, "at": young}]
     database.write_now(lambda tx: tx.connection.execute(insert(event_table), rows))
     more = [database.write_now(lambda tx: retention.delete_old(tx, Settings(), now)) for _ in range(2)]
     assert more == [True, False]
@@ -76,7 +76,7 @@ class Attic:
 
     def add(self, key: str, days: float, *, status: str = "completed", **more: Any) -> Path:
         """Write a patch that ended some days ago, its package and its report; return the file of what it printed."""
-        at = micros(self.now - timedelta(days=days))
+        at = self.now - timedelta(days=days)
         row = StoredOrder(
             key, team_store.DEFAULT, "a1", "patch", status, "lxc:100", ASKED, "user-1", at, at, at,
             finished_at=at if Status(status) in ENDED else None, result={"receipt": "r"}, **more,
@@ -130,7 +130,7 @@ def test_outputs_go_before_their_operations_and_nothing_of_what_is_open(attic: A
 
 def test_an_operation_to_which_something_refers_stays(attic: Attic) -> None:
     for key in ("seen", "looked", "held", "free"):
-        attic.add(key, 800, held_until=micros(attic.now) + 1 if key == "held" else None)
+        attic.add(key, 800, held_until=attic.now + TICK if key == "held" else None)
     change = [PackageChange(name="vim", old_version="1", version="2")]
 
     def refer(tx: Tx) -> None:
@@ -151,7 +151,7 @@ def test_an_operation_to_which_something_refers_stays(attic: Attic) -> None:
 def test_a_batch_goes_as_a_whole(attic: Attic) -> None:
     def write(tx: Tx) -> None:
         for key, days in (("whole", 800), ("partly", 800), ("empty", 10)):
-            at = micros(attic.now - timedelta(days=days))
+            at = attic.now - timedelta(days=days)
             batch_store.add(tx, batch_store.Batch(key, team_store.DEFAULT, {}, [], 2, "user-1", at))
 
     attic.database.write_now(write)
@@ -177,7 +177,7 @@ def _found(tx: Tx, key: str) -> StoredOrder:
 def test_young_operations_are_not_read_to_find_the_old(attic: Attic) -> None:
     attic.add("old", 800)
     young = [replace(attic.database.read_now(lambda tx: _found(tx, "old")), id=f"young-{n}") for n in range(500)]
-    ended = micros(attic.now)
+    ended = attic.now
     attic.database.write_now(lambda tx: [order_store.add(tx, replace(one, finished_at=ended)) for one in young])
     before = ended - 1
     assert attic.database.read_now(lambda tx: retention_store.old(tx, before, ended, 100)) == ["old"]

@@ -19,7 +19,7 @@ from nanny_ops.control.fleet import proxmox
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.errors import Conflict, Forbidden, NotFound
-from nanny_ops.protocol.clock import EPOCH, micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.proxmox import ClusterReport, NodeReport
 from nanny_ops.protocol.team import AgentMove, TeamRequest
 
@@ -31,7 +31,7 @@ def agent(key: str, team_id: str = team_store.DEFAULT) -> Agent:
     said: dict[str, Any] = dict.fromkeys(
         ("platform", "platform_family", "version", "primary_ip", "kernel_version", "os_type"), ""
     )
-    return Agent(id=key, team_id=team_id, hostname=key, all_ips=[], status="active", created_at=0, **said)
+    return Agent(id=key, team_id=team_id, hostname=key, all_ips=[], status="active", created_at=EPOCH, **said)
 
 
 def test_what_was_told_of_an_agents_machine_goes_with_it(database: Database, now: datetime) -> None:
@@ -41,7 +41,7 @@ def test_what_was_told_of_an_agents_machine_goes_with_it(database: Database, now
         for key in ("a", "b"):
             agent_store.add(tx, agent(key))
             told = Change("node.resting", f"node/{key}", detail={"agent_id": key})
-            emit(tx, Place(team_store.DEFAULT, key, None, ""), [told], micros(now))
+            emit(tx, Place(team_store.DEFAULT, key, None, ""), [told], now)
         return lab, admin_team.move(tx, account.local(tx), "a", AgentMove(team_id="lab"), now)
 
     lab, moved = database.write_now(step)

@@ -15,7 +15,7 @@ from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.agent import UnreadSection
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER, STALE_AFTER
 from nanny_ops.protocol.inventory import UNNAMED, Fact, InventoryReport
 
@@ -24,9 +24,7 @@ OPERATOR = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "o
 
 @pytest.fixture
 def enrolled(database: Database, now: datetime) -> Database:
-    row = Agent(
-        "agent-1", team_store.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
-    )
+    row = Agent("agent-1", team_store.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", now)
     family = enrollment_store.RefreshFamily("family-1", "agent-1", team_store.DEFAULT, 1, "salt", now)
     database.write_now(lambda tx: (agent_store.add(tx, row), enrollment_store.add_family(tx, family)))
     return database
@@ -46,7 +44,7 @@ def enrolled(database: Database, now: datetime) -> Database:
     ],
 )
 def test_health_is_judged_by_silence(now: datetime, silence: int | None, judged: str) -> None:
-    last_seen = None if silence is None else micros(now - timedelta(seconds=silence))
+    last_seen = None if silence is None else now - timedelta(seconds=silence)
     assert agent_service.health(last_seen, now) == judged
 
 
@@ -55,7 +53,7 @@ def test_revoking_ends_the_tokens_and_is_done_once(enrolled: Database, now: date
     first = enrolled.write_now(lambda tx: agent_decision.revoke(tx, OPERATOR, "agent-1", now))
     again = enrolled.write_now(lambda tx: agent_decision.revoke(tx, OPERATOR, "agent-1", now + timedelta(hours=1)))
     assert agent_service.status(first, now).status == "revoked"
-    assert first.revoked_at == again.revoked_at == micros(now)
+    assert first.revoked_at == again.revoked_at == now
     family = enrolled.read_now(lambda tx: enrollment_store.family(tx, "family-1"))
     assert family is not None
     assert family.revoked_at == now

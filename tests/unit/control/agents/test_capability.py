@@ -5,10 +5,11 @@ from typing import get_args
 
 from nanny_ops.control.agents.capability import IMPLIED, SELF_UPDATE, supports
 from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.dialect import NANNYAGENT, Dialect
 from nanny_ops.protocol.feature import HOOKS, REBOOT
 
-AGENT = Agent("agent-1", "team", "pve1", "", "", "", "", "", "", [], "active", 0, features=[HOOKS])
+AGENT = Agent("agent-1", "team", "pve1", "", "", "", "", "", "", [], "active", EPOCH, features=[HOOKS])
 
 
 def test_an_agent_has_what_it_reports_and_what_its_dialect_implies() -> None:

@@ -19,7 +19,7 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.notifications.rule import severity
 from nanny_ops.errors import Forbidden
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.enrollment import AgentStatus, Refresh
 
 OPERATOR = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "operator"})
@@ -31,7 +31,7 @@ HOUR = timedelta(hours=1)
 @pytest.fixture
 def enrolled(database: Database, now: datetime) -> Database:
     row = agent_store.Agent(
-        AGENT, team_store.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
+        AGENT, team_store.DEFAULT, "pve1", "debian", "debian", "1", "", "6.8", "linux", [], "active", now
     )
     family = enrollment_store.RefreshFamily("family-1", AGENT, team_store.DEFAULT, 1, "salt", now)
     database.write_now(lambda tx: (agent_store.add(tx, row), enrollment_store.add_family(tx, family)))
@@ -82,7 +82,7 @@ def test_operators_are_told_once_per_time(enrolled: Database, now: datetime) -> 
         flag(enrolled, REPLACED, at)
     told = enrolled.read_now(lambda tx: event_store.after(tx, 0, 100, subject=AGENT))
     assert [(one.topic, one.kind, one.team_id, one.at) for one in told] == [
-        ("agents", "duplicate_identity", team_store.DEFAULT, micros(at)) for at in (now, now + 5 * HOUR)
+        ("agents", "duplicate_identity", team_store.DEFAULT, at) for at in (now, now + 5 * HOUR)
     ]
     record = {"agent_id": AGENT, "hostname": "pve1", "since": stamp(now), "reason": REPLACED}
     assert told[0].payload == {"action": "create", "record": record}

@@ -13,7 +13,7 @@ from nanny_ops.control.agents.store import agent_store, metrics_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import Forbidden, ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.metrics import SystemMetrics
 
 MINE = HostAgent("agent-1", team_store.DEFAULT, "pve1")
@@ -21,9 +21,7 @@ MINE = HostAgent("agent-1", team_store.DEFAULT, "pve1")
 
 @pytest.fixture
 def enrolled(database: Database, now: datetime) -> Database:
-    row = Agent(
-        MINE.id, MINE.team_id, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active", micros(now)
-    )
+    row = Agent(MINE.id, MINE.team_id, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active", now)
     database.write_now(lambda tx: agent_store.add(tx, row))
     return database
 
@@ -53,7 +51,7 @@ async def test_the_same_instant_is_written_once(enrolled: Database, now: datetim
     for raw in (b"1", b"2"):
         await readings.ingest(enrolled, MINE, reading(now), raw, now)
     assert kept(enrolled) == [b"1"]
-    assert stored(enrolled).last_seen == micros(now)
+    assert stored(enrolled).last_seen == now
 
 
 async def test_history_is_newest_first_and_has_ends(enrolled: Database, now: datetime) -> None:

@@ -14,7 +14,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, NotFound
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.feature import REBOOT
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.policy import PolicyReport
@@ -27,7 +27,7 @@ PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "o
 @pytest.fixture
 def agent(database: Database, now: datetime) -> Agent:
     words = ("proxmox", "debian", "1", "", "6.8", "linux")
-    made = Agent("agent-1", team_store.DEFAULT, "pve1", *words, [], "active", micros(now), features=[REBOOT])
+    made = Agent("agent-1", team_store.DEFAULT, "pve1", *words, [], "active", now, features=[REBOOT])
     database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     return made

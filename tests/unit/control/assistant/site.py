@@ -20,14 +20,14 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.proxmox import guests, nodes, storages
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet import series, usage_summary
-from nanny_ops.control.fleet.rollup import DAY, SLOTS
+from nanny_ops.control.fleet.rollup import SLOTS, day_number
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, usage_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.feature import ANNOUNCED
 from nanny_ops.protocol.inventory import InventoryReport
 from nanny_ops.protocol.supply import SupplyRequest
@@ -137,7 +137,7 @@ class Site:
             summary = usage_summary.summarize(rolled) if summarized else None
             rows.append(
                 usage_store.Day(
-                    self.scope, key, micros(self.now) // DAY - days + day, TEAM, series.pack(rolled, "f"), summary
+                    self.scope, key, day_number(self.now) - days + day, TEAM, series.pack(rolled, "f"), summary
                 )
             )
         self.database.write_now(lambda tx: usage_store.put_days(tx, rows))
@@ -150,7 +150,7 @@ class Site:
     def order(self, tx: Tx, key: str, name: str, **more: Any) -> order_store.StoredOrder:
         """Store an ended dry run of a host or guest."""
         vmid, kind, node = GUESTS.get(name, (None, "", name))[:3]
-        at, target = micros(self.now), f"{kind}:{vmid}" if vmid else "host"
+        at, target = self.now, f"{kind}:{vmid}" if vmid else "host"
         order = order_store.StoredOrder(
             key, TEAM, node, "patch", "completed", target, {"mode": "dry-run"}, "scan", at, at, at, "ok", vmid=vmid
         )
@@ -159,7 +159,7 @@ class Site:
 
     def report(self, tx: Tx, body: dict[str, Any], key: str = "") -> None:
         """Enrol an agent and take its report."""
-        node, at = body["node"], micros(self.now)
+        node, at = body["node"], self.now
         agent = agent_store.Agent(
             key or node,
             TEAM,
@@ -193,9 +193,9 @@ class Site:
         self.person = Person(user.id, user.email, "", False, {TEAM: "operator"})
         for node in NODES:
             self.report(tx, _report(node, self.now))
-        self.scope, at = proxmox_store.cluster_of(tx, "pve1"), micros(self.now)
+        self.scope, at = proxmox_store.cluster_of(tx, "pve1"), self.now
         for table in (guests, nodes, storages):
-            tx.connection.execute(update(table).values(created_at=micros(self.now - timedelta(days=100))))
+            tx.connection.execute(update(table).values(created_at=self.now - timedelta(days=100)))
         for name, pending in PENDING.items():
             order = self.order(tx, f"scan-{name}", name)
             place = (order.agent_id, order.target)

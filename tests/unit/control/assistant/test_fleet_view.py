@@ -1,13 +1,12 @@
 from nanny_ops.control.assistant.fleet_view import GIB
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.protocol.clock import micros
 from tests.unit.control.assistant.site import Site
 
 
 def test_days_without_a_summary_count_but_not_those_of_an_earlier_guest(site: Site) -> None:
     site.record("lxc/101", summarized=False, cpu=0.001, cpus=4, mem=GIB)
     assert site.call("idle_guests").subjects == ["web1"]
-    site.change(guests, "web1", created_at=micros(site.now))
+    site.change(guests, "web1", created_at=site.now)
     assert site.call("idle_guests").status == "insufficient_data"
 
 

@@ -7,6 +7,7 @@ from nanny_ops.control.investigations.store import tokens_since
 from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.llm.chain import ModelChain
 from nanny_ops.control.llm.openai import OpenAiProvider
+from nanny_ops.protocol.clock import EPOCH
 from tests.fakes.model import ModelServer, serve_model
 from tests.unit.control.assistant.site import Site
 
@@ -25,7 +26,7 @@ async def test_it_chooses_tools_and_words_the_answer_without_seeing_names(site: 
     state = await site.ask("Wird web2 gesichert? password=swordfish")
     assert state.results.report.markdown.startswith("web2 hat seit 7 Tagen keine Sicherung.\n\nweb2 has no backup job")
     assert not [word for word in ("web2", "pve2", "swordfish") if word in str(model.requests)]
-    assert state.tokens == site.database.read_now(lambda tx: tokens_since(tx, 0)) == 340
+    assert state.tokens == site.database.read_now(lambda tx: tokens_since(tx, EPOCH)) == 340
 
 
 @pytest.mark.parametrize("reply", ['{"summary": "There are 17 votes."}', '{"summary": 1}', "no JSON", 401])

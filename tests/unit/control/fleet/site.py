@@ -15,7 +15,7 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest, GuestFilter, Node
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.inventory import InventoryAnswer, InventoryReport
 
 TEAM = {team_store.DEFAULT}
@@ -61,7 +61,7 @@ class Site:
         agent_id = f"agent-{node}"
         row = agent_store.Agent(
             agent_id, team_store.DEFAULT, node, "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
-            micros(self.now),
+            self.now,
         )  # fmt: skip
         self.database.write_now(lambda tx: agent_store.add(tx, row))
         return HostAgent(agent_id, team_store.DEFAULT, node)

@@ -14,15 +14,13 @@ from nanny_ops.control.fleet.store.fact_store import Fact
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import snapshot_update
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import SECOND, stamp
 from nanny_ops.protocol.feature import PRUNE
 from nanny_ops.protocol.guest import Snapshot as Listed
 from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.snapshot import SnapshotRow, description
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
-
-SECOND = 1_000_000
 
 
 class Site:
@@ -45,7 +43,7 @@ class Site:
     ) -> str:  # fmt: skip
         """End a patch of a guest, with a snapshot that it has just made unless told otherwise; return its id."""
         self.count += 1
-        at, status = micros(self.now), status or ("completed" if outcome == "ok" else "failed")
+        at, status = self.now, status or ("completed" if outcome == "ok" else "failed")
         done = StoredOrder(
             f"patch-{self.count}", TEAM, agent, "patch", status, f"lxc:{vmid}", {"mode": "apply", **asked}, "u", at, at,
             at + 3600 * SECOND, outcome=outcome if status in ("completed", "failed") else None, vmid=vmid,
@@ -78,7 +76,7 @@ class Site:
 
     def lists(self, vmid: int, *names: str, maker: str = "", agent: str = "a1") -> None:
         """Have an agent tell which snapshots a guest has now."""
-        at = micros(self.now)
+        at = self.now
         text = description(maker) + "\n" if maker else ""
         listed = {name: Listed(name=name, at=at // SECOND, description=text) for name in names}
         body = {"snapshots": [vars(one) for one in listed.values()]}
@@ -87,7 +85,7 @@ class Site:
         self.write(lambda tx: fact_store.put(tx, [line]))
         read = snapshot.Reading(vmid=vmid, kind="lxc", snapshots=listed, at=at)
         place = Place(TEAM, "c1", "c1", "lab")
-        self.write(lambda tx: snapshot.reconcile(tx, place, agent, [read], micros(self.now)))
+        self.write(lambda tx: snapshot.reconcile(tx, place, agent, [read], self.now))
 
     def rows(self, who: Person = PERSON, states: Sequence[str] = (), **wanted: Any) -> list[SnapshotRow]:
         """Return what people see, the newest first."""

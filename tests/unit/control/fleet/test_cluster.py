@@ -11,6 +11,7 @@ from nanny_ops.control.fleet import cluster
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Cluster
+from nanny_ops.protocol.clock import EPOCH, from_micros, from_seconds
 from nanny_ops.protocol.proxmox import ClusterReport
 from tests.unit.control.fleet.site import TEAM, Site
 from tests.unit.control.fleet.test_proxmox import Fleet, lxc, node
@@ -93,13 +94,15 @@ def test_whole_readings_name_the_nodes_that_are_still_there(
 
 @pytest.mark.parametrize(("pause", "patience"), [(0, 660), (300, 660), (600, 1320), (90_000, 3600)])
 def test_an_agent_counts_as_silent_by_its_own_pace(pause: int, patience: int) -> None:
-    last = Reporter("agent-1", "team", "scope", "pve1", 0, 0, 0)
-    assert cluster.silent_after(last, pause * cluster.SECOND) == (pause + patience) * cluster.SECOND
+    last = Reporter("agent-1", "team", "scope", "pve1", EPOCH, EPOCH, EPOCH)
+    assert cluster.silent_after(last, from_seconds(pause)) == from_seconds(pause + patience)
 
 
 def test_the_first_report_has_no_pace() -> None:
-    assert cluster.silent_after(None, 0) == 660 * cluster.SECOND
+    assert cluster.silent_after(None, EPOCH) == from_seconds(660)
 
 
 def test_who_is_elected_has_the_lease() -> None:
-    assert cluster.elect_reporter(Scope("s", "team", 0), "agent-1", 7) == Scope("s", "team", 0, "agent-1", 7)
+    assert cluster.elect_reporter(Scope("s", "team", EPOCH), "agent-1", from_micros(7)) == Scope(
+        "s", "team", EPOCH, "agent-1", from_micros(7)
+    )

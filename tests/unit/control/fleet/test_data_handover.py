@@ -18,13 +18,12 @@ from nanny_ops.control.fleet.store.task_store import Task
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package, status_update
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, SECOND, from_seconds
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.upkeep import UpkeepRow
 from tests.unit.control.fleet.site import TEAM, Site
 
 WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "operator"})
-SECOND = 1_000_000
 
 
 class Alone(Site):
@@ -41,7 +40,7 @@ class Alone(Site):
         """Enrol the machine once more."""
         row = Agent(
             key, team_store.DEFAULT, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
-            micros(self.now),
+            self.now,
         )  # fmt: skip
         self.database.write_now(lambda tx: agent_store.add(tx, row))
         return HostAgent(key, team_store.DEFAULT, "pve1")
@@ -58,7 +57,7 @@ class Alone(Site):
 
     def looks(self, agent_id: str, *targets: str) -> None:
         """Have an agent find one pending security fix on each target."""
-        at = micros(self.now)
+        at = self.now
         change = PackageChange(name="openssl", version="2", old_version="1", security=True)
 
         def write(tx: Tx) -> None:
@@ -220,15 +219,15 @@ def test_failed_tasks_come_along(site: Alone) -> None:
     ],
 )
 def test_who_counts_as_the_same_machine(quiet: int, status: str, ip: str, authority: str, expected: bool) -> None:
-    at = 10_000 * SECOND
-    former = Agent("a", "t", "pve1", "", "", "", "", "", "", [], status, 0, last_seen=at - quiet * SECOND)
+    at = from_seconds(10_000)
+    former = Agent("a", "t", "pve1", "", "", "", "", "", "", [], status, EPOCH, last_seen=at - quiet * SECOND)
     theirs, ours = Machine("pve1", ip, authority), Machine("pve1", "192.0.2.1", "A")
     assert data_handover.is_same_machine(former, theirs, ours, at - SECOND, at) is expected
 
 
 def test_one_that_was_heard_after_the_new_one_came_is_another_machine() -> None:
-    at = 10_000 * SECOND
-    former = Agent("a", "t", "pve1", "", "", "", "", "", "", [], "active", 0, last_seen=at - 90 * SECOND)
+    at = from_seconds(10_000)
+    former = Agent("a", "t", "pve1", "", "", "", "", "", "", [], "active", EPOCH, last_seen=at - 90 * SECOND)
     ours = Machine("pve1", "192.0.2.1", "A")
     assert data_handover.is_same_machine(former, ours, ours, at - 90 * SECOND, at)
     assert not data_handover.is_same_machine(former, ours, ours, at - 91 * SECOND, at)

@@ -16,7 +16,7 @@ from nanny_ops.control.fleet.fleet import Page
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 from tests.unit.control.fleet.site import Site
 
@@ -86,7 +86,7 @@ def test_a_cluster_that_no_longer_exists_is_unknown_and_grows_old(site: Seen) ->
     )
     assert (old["freshness_seconds"], old["usage"]) == (1200, None)
     site.agree()
-    site.database.write_now(lambda tx: inventory_store.mark_unreported(tx, micros(site.now)))
+    site.database.write_now(lambda tx: inventory_store.mark_unreported(tx, site.now))
     site.agree()
 
 
@@ -199,7 +199,7 @@ def test_a_node_whose_own_agent_came_back_is_its_own_to_tell_of(site: Seen) -> N
 @pytest.mark.parametrize("change", ["revoked", "silent"])
 def test_filters_know_at_once_of_an_agent_that_is_lost(site: Seen, change: str) -> None:
     site.all_say()
-    gone = micros(site.now) - (OFFLINE_AFTER + 1) * 1_000_000
+    gone = site.now - (OFFLINE_AFTER + 1) * SECOND
     lost = {"status": "revoked"} if change == "revoked" else {"last_seen": gone}
 
     def lose(tx: Tx) -> None:

@@ -9,6 +9,7 @@ from nanny_ops.control.fleet.exposition import HELP, exposition
 from nanny_ops.control.fleet.fleet import Fleet, GuestReading
 from nanny_ops.control.fleet.series import NAN
 from nanny_ops.control.fleet.store.exposition_store import ExportedGuest
+from nanny_ops.protocol.clock import EPOCH
 
 
 def cluster(key: str, name: str, status: str = "quorate") -> dict[str, Any]:
@@ -18,7 +19,9 @@ def cluster(key: str, name: str, status: str = "quorate") -> dict[str, Any]:
 
 def guest(home: str, status: str = "running", body: Any = None, **fields: Any) -> GuestReading:
     report = json.dumps({"description": "Serves the shop.", **(body or {})})
-    row = ExportedGuest("g", home, home, 100, "lxc", "web", "pve1", status, "b;a", "agent-1", 0, None, "", 0, report)
+    row = ExportedGuest(
+        "g", home, home, 100, "lxc", "web", "pve1", status, "b;a", "agent-1", EPOCH, None, "", 0, report
+    )
     return GuestReading(row._replace(**fields), "lab", status, 3, (("cpu", "netin", "mem"), (0.5, 7.0, NAN)))
 
 

@@ -18,7 +18,6 @@ from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import fleet as wire
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 from tests.unit.control.fleet.site import Site
 
@@ -27,7 +26,7 @@ WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "viewer
 
 @pytest.fixture
 def told(database: Database, now: datetime) -> Database:
-    at = micros(now)
+    at = now
     row = agent_store.Agent(
         "agent-1", team_store.DEFAULT, "pve1", "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active", at,
         last_seen=at,

@@ -19,27 +19,37 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import NoScriptForTarget
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, from_micros
 from nanny_ops.protocol.patch import PatchRequest
 
 PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
 ROW: dict[str, Any] = {
     "id": "g203", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": 203, "kind": "qemu", "name": "vm",
     "node": "pve1", "status": "running", "ostype": "l26", "tags": "", "body": {}, "reported_by": "agent-1",
-    "created_at": 0, "updated_at": 0, "gone_at": None,
+    "created_at": EPOCH, "updated_at": EPOCH, "gone_at": None,
 }  # fmt: skip
 
 
 def line(thing: str, state: str, privilege: str = "", reason: str = "") -> Fact:
     return Fact(
-        "agent-1", "guest.agent", thing, team_store.DEFAULT, "agent-1", state, "api", privilege, reason, None, 1
+        "agent-1",
+        "guest.agent",
+        thing,
+        team_store.DEFAULT,
+        "agent-1",
+        state,
+        "api",
+        privilege,
+        reason,
+        None,
+        from_micros(1),
     )
 
 
 def ordered(database: Database, now: datetime, *lines: Fact, system: str = "", **row: Any) -> str:
     """Return the script that is chosen for the machine."""
     made = Agent(
-        "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now),
+        "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", now,
         features=["qemu"],
     )  # fmt: skip
     database.write_now(lambda tx: agent_store.add(tx, made))

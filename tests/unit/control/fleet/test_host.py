@@ -9,7 +9,7 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import host
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND
 from nanny_ops.protocol.host import HostRow
 from tests.unit.control.fleet.site import Site
 
@@ -31,7 +31,7 @@ def site(database: Database, now: datetime) -> Site:
     made.add(102, "pve2", status="stopped", extra={"pool": "shop", "ostype": "alpine"})
     made.add(201, "pve3", kind="qemu")
     made.all_say()
-    seen = micros(made.now)
+    seen = made.now
     database.write_now(lambda tx: [agent_store.change(tx, one.id, last_seen=seen) for one in made.agents.values()])
     return made
 
@@ -82,7 +82,7 @@ def test_what_a_silent_or_revoked_agent_told_is_unknown(site: Site) -> None:
     def silence(agent: str, **values: object) -> None:
         site.database.write_now(lambda tx: agent_store.change(tx, agent, **values))
 
-    silence("agent-pve1", last_seen=micros(site.now) - 3_600_000_000)
+    silence("agent-pve1", last_seen=site.now - 3_600 * SECOND)
     silence("agent-pve2", status="revoked")
     found = {row.name: row for row in rows(site)[0]}
     assert (found["pve1"].status, found["g101"].status, found["g101"].agent_id) == ("offline", "unknown", "agent-pve1")

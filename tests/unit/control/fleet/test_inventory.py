@@ -10,7 +10,7 @@ from nanny_ops.control.db.tables.proxmox import reporters
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.inventory import UNNAMED
 from tests.unit.control.fleet.site import REPORT, TEAM, Site
 
@@ -228,7 +228,7 @@ def test_parts_of_one_reading_count_together(site: Site) -> None:
 def test_a_clock_that_runs_ahead_counts_as_now(site: Site, now: datetime) -> None:
     body = {**site.report("pve1"), "at": stamp(now + timedelta(days=400))}
     site.says("pve1", body)
-    assert {row.told_at for row in site.stored().values()} == {micros(site.now)}
+    assert {row.told_at for row in site.stored().values()} == {site.now}
     with pytest.raises(ValidationFailed, match="at: "):
         fleet_inventory.instant("yesterday", now)
 
@@ -236,7 +236,7 @@ def test_a_clock_that_runs_ahead_counts_as_now(site: Site, now: datetime) -> Non
 def test_everything_of_silent_agents_is_unknown_after_a_while(site: Site) -> None:
     site.all_say()
     heard = {row.vmid: row.reported_by for row in site.stored().values()}
-    later = micros(site.now + timedelta(hours=1))
+    later = site.now + timedelta(hours=1)
     assert site.database.write_now(lambda tx: inventory_store.mark_unreported(tx, later)) == 7
     assert site.database.write_now(lambda tx: inventory_store.mark_unreported(tx, later)) == 0
     assert all(row.unknown_since for row in site.stored().values())

@@ -11,7 +11,7 @@ from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import inventory_merge
 from nanny_ops.control.fleet.store.inventory_store import Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, from_micros
 from nanny_ops.protocol.proxmox import LxcReport, QemuReport
 from tests.unit.control.fleet.site import Site
 
@@ -43,7 +43,7 @@ def test_since_when_a_status_holds() -> None:
 def test_a_number_used_again_by_the_other_kind_begins_anew() -> None:
     first = row(pool="p")
     told = QemuReport(name="vm", qemu_id="qemu/1", status="stopped", vmid=1, node="pve2")
-    other = inventory_merge.guest_row(PLACE, AGENT, told, {}, 9, 9, first)
+    other = inventory_merge.guest_row(PLACE, AGENT, told, {}, from_micros(9), from_micros(9), first)
     assert (other.id, other.created_at, other.moved_at, other.pool) == (first.id, 9, None, None)
 
 
@@ -51,9 +51,9 @@ def test_a_number_used_again_by_the_other_kind_begins_anew() -> None:
     ("scope", "told"),
     [
         (None, []),
-        (Scope("s", "team", 0), []),
-        (Scope("s", "team", 0, listed_at=1, undescribed=[1]), []),
-        (Scope("s", "team", 0, listed_at=1), ["guest.created"]),
+        (Scope("s", "team", EPOCH), []),
+        (Scope("s", "team", EPOCH, listed_at=from_micros(1), undescribed=[1]), []),
+        (Scope("s", "team", EPOCH, listed_at=from_micros(1)), ["guest.created"]),
     ],
 )
 def test_a_guest_was_created_only_if_it_was_not_listed_before(scope: Scope | None, told: list[str]) -> None:
@@ -80,8 +80,8 @@ def test_a_guest_that_a_token_may_not_see_any_more_is_unknown_until_it_is_seen_a
     assert site.stored()[102].unknown_since is None  # the rest of the reading may follow
     first = site.now
     site.says("pve1", less(101))
-    assert (site.stored()[101].unknown_since, site.stored()[102].unknown_since) == (None, micros(first))
+    assert (site.stored()[101].unknown_since, site.stored()[102].unknown_since) == (None, first)
     site.says("pve1", less(101))
-    assert site.stored()[102].unknown_since == micros(first)
+    assert site.stored()[102].unknown_since == first
     site.says("pve1", less(101, 102))
     assert site.stored()[102].unknown_since is None

@@ -14,7 +14,7 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import agent_decision, node_claim, proxmox, selection
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import TICK, stamp
 from nanny_ops.protocol.feature import QUESTIONS
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.proxmox import LxcReport, NodeReport
@@ -104,7 +104,7 @@ def test_a_holder_that_returns_gets_everything_back(node: Node) -> None:
     node.hear(NEW, after=300)
     node.hear(NEW, after=300)
     assert (node.runners(), node.flagged()) == ([NEW], [])
-    node.database.write_now(lambda tx: agent_store.change(tx, OLD, last_seen=micros(node.now) + 1))  # by its metrics
+    node.database.write_now(lambda tx: agent_store.change(tx, OLD, last_seen=node.now + TICK))  # by its metrics
     node.sweep(5)
     assert node.flagged() == [NEW]
     for agent_id in (OLD, NEW):

@@ -16,7 +16,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package, status_update
 from nanny_ops.control.patching.store.package_store import PackageFilter
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, System
@@ -40,7 +40,7 @@ class Results:
         mode: str = "dry-run", **asked: Any,
     ) -> None:  # fmt: skip
         self.count += 1
-        at, good = micros(self.now), outcome in {"ok", "nothing_to_do"}
+        at, good = self.now, outcome in {"ok", "nothing_to_do"}
         status = "completed" if good else "failed"
         done = StoredOrder(
             f"patch-{self.count}", TEAM, "a1", "patch", status, target, {"mode": mode, **asked}, "user-1", at, at, at,
@@ -145,7 +145,7 @@ def test_what_a_silent_agent_found_out_is_unknown_until_it_is_heard_again(result
     results.end(change("a", True))
     results.end(change("a", True), target="host")
     for silence, state in ((OFFLINE_AFTER, "pending"), (OFFLINE_AFTER + 1, "unknown"), (0, "pending")):
-        seen = micros(results.now) - silence * 1_000_000
+        seen = results.now - silence * SECOND
         results.database.write_now(lambda tx, seen=seen: agent_store.change(tx, "a1", last_seen=seen))
         rows = results.rows()
         assert {(rows[name].state, rows[name].security) for name in ("web1", "pve1")} == {(state, 1)}

@@ -15,7 +15,6 @@ from nanny_ops.control.fleet import proxmox
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest, GuestFilter, Node
 from nanny_ops.errors import RateLimited
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
 
 TEAM = {team_store.DEFAULT}
@@ -31,7 +30,7 @@ class Fleet:
     def enrol(self, name: str, hostname: str = "pve") -> HostAgent:
         row = agent_store.Agent(
             name, team_store.DEFAULT, hostname, "debian", "debian", "1", "192.0.2.1", "6.8", "linux", [], "active",
-            micros(self.now),
+            self.now,
         )  # fmt: skip
         self.database.write_now(lambda tx: agent_store.add(tx, row))
         return HostAgent(name, team_store.DEFAULT, hostname)
@@ -119,7 +118,7 @@ def test_a_migrated_guest_moves(fleet: Fleet) -> None:
     assert fleet.guests()[0].moved_at is None
     fleet.says(agent, lxc(101, "pve2"))
     moved = fleet.guests()
-    assert [(one.node, one.moved_at) for one in moved] == [("pve2", micros(fleet.now))]
+    assert [(one.node, one.moved_at) for one in moved] == [("pve2", fleet.now)]
     fleet.says(agent, lxc(101, "pve2"))
     assert fleet.guests()[0].moved_at == moved[0].moved_at
 
@@ -129,7 +128,7 @@ def test_a_number_used_again_by_the_other_kind_is_a_new_guest(fleet: Fleet) -> N
     fleet.says(agent, lxc(101, "pve1"))
     fleet.says(agent, QemuReport(name="vm", qemu_id="qemu/101", status="running", vmid=101, node="pve2"))
     found = fleet.guests()
-    assert [(one.kind, one.moved_at, one.created_at) for one in found] == [("qemu", None, micros(fleet.now))]
+    assert [(one.kind, one.moved_at, one.created_at) for one in found] == [("qemu", None, fleet.now)]
 
 
 @pytest.mark.parametrize("in_cluster", [True, False])
@@ -140,7 +139,7 @@ def test_what_a_complete_list_lacks_is_gone_and_may_come_back(fleet: Fleet, in_c
         fleet.says(agent, report)
     complete = {**asdict(listed), "guests": [101]}
     fleet.says(agent, type(listed)(**complete))
-    gone_at = micros(fleet.now)
+    gone_at = fleet.now
     assert {one.vmid: one.gone_at for one in fleet.guests()} == {101: None, 102: gone_at, 103: gone_at}
     fleet.says(agent, lxc(102))
     fleet.says(agent, type(listed)(**{**complete, "guests": [101, 102, 103]}))
@@ -202,7 +201,7 @@ def test_a_report_is_a_sign_of_life(fleet: Fleet) -> None:
         found = agent_store.find(tx, agent.id)
         return found.last_seen if found else None
 
-    assert fleet.database.read_now(last_seen) == micros(fleet.now)
+    assert fleet.database.read_now(last_seen) == fleet.now
 
 
 @pytest.mark.rows("G0-RL-02")

@@ -12,9 +12,8 @@ from nanny_ops.control.fleet import history, rollup, series, usage
 from nanny_ops.control.fleet.history import HistoryQuery, Resolution
 from nanny_ops.control.fleet.store import usage_store
 from nanny_ops.control.fleet.store.usage_store import HOUR
-from nanny_ops.protocol.clock import from_micros, micros
+from nanny_ops.protocol.clock import SECOND
 
-SECOND = 1_000_000
 KEY = "lxc/101"
 
 
@@ -22,7 +21,7 @@ class Past:
     """Readings of one guest, and the ticks that roll them up."""
 
     def __init__(self, database: Database, now: datetime) -> None:
-        self.database, self.start = database, micros(now)
+        self.database, self.start = database, now
 
     def tell(self, minute: float, **told: float) -> None:
         body = series.pack(series.of_rows([(KEY, told)], usage.COLUMNS))
@@ -42,7 +41,7 @@ class Past:
         return hours
 
     def points(self, resolution: Resolution, hours: float = 3) -> list[dict[str, Any]]:
-        until = self.start + int(hours * HOUR)
+        until = self.start + hours * HOUR
         asked = HistoryQuery("s", KEY, team_store.DEFAULT, self.start, until, resolution)
         found: list[dict[str, Any]] = self.database.read_now(lambda tx: history.read(tx, asked))["points"]
         return found
@@ -121,7 +120,7 @@ def test_readings_move_with_their_scope(past: Past, now: datetime) -> None:
 def test_what_is_old_goes_in_steps(past: Past, now: datetime) -> None:
     fill(past)
     past.roll(now + timedelta(hours=3))
-    assert past.database.write_now(lambda tx: usage_store.delete_old(tx, from_micros(past.start + HOUR))) == 30
-    day = past.start // rollup.DAY
+    assert past.database.write_now(lambda tx: usage_store.delete_old(tx, past.start + HOUR)) == 30
+    day = rollup.day_number(past.start)
     dropped = [past.database.write_now(lambda tx, d=d: usage_store.delete_days(tx, d)) for d in (day, day + 1, day + 1)]
     assert dropped == [0, 1, 0]

@@ -11,6 +11,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.patch_batch import Select
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import TEAM
@@ -84,12 +85,24 @@ def test_the_agent_is_the_one_on_the_guests_node_now(site: Database) -> None:
 
 def test_updates_are_known_or_told_as_unknown(site: Database) -> None:
     rows = [
-        package_store.Package("a1", "lxc:100", "nginx", batch_site.TEAM, "1", "2", True, "patch-1", 1),
+        package_store.Package("a1", "lxc:100", "nginx", batch_site.TEAM, "1", "2", True, "patch-1", from_micros(1)),
         # Known by another agent of the cluster, from before the guest moved.
-        package_store.Package("a1", "lxc:101", "nginx", batch_site.TEAM, "1", "2", None, "patch-1", 1),
-        package_store.Package("a2", "lxc:108", "nginx", batch_site.TEAM, "2", "2", True, "patch-1", 1),
+        package_store.Package("a1", "lxc:101", "nginx", batch_site.TEAM, "1", "2", None, "patch-1", from_micros(1)),
+        package_store.Package("a2", "lxc:108", "nginx", batch_site.TEAM, "2", "2", True, "patch-1", from_micros(1)),
     ]
-    looked = StoredOrder("patch-1", batch_site.TEAM, "a1", "patch", "completed", "host", {}, "user-1", 1, 1, 1)
+    looked = StoredOrder(
+        "patch-1",
+        batch_site.TEAM,
+        "a1",
+        "patch",
+        "completed",
+        "host",
+        {},
+        "user-1",
+        from_micros(1),
+        from_micros(1),
+        from_micros(1),
+    )
     site.write_now(lambda tx: order_store.add(tx, looked))
     for row in rows:
         site.write_now(lambda tx, row=row: package_store.remember(tx, [row]))
@@ -115,7 +128,20 @@ def test_a_selection_does_not_read_the_orders_of_the_past(site: Database) -> Non
 
     before = cost_of(site, choose_all)
     ended = [
-        StoredOrder(f"patch-{n}", TEAM, "a1", "patch", "completed", "lxc:100", {}, "u", 1, 1, 1) for n in range(500)
+        StoredOrder(
+            f"patch-{n}",
+            TEAM,
+            "a1",
+            "patch",
+            "completed",
+            "lxc:100",
+            {},
+            "u",
+            from_micros(1),
+            from_micros(1),
+            from_micros(1),
+        )
+        for n in range(500)
     ]
     site.write_now(lambda tx: [order_store.add(tx, one) for one in ended])
     after = cost_of(site, choose_all)

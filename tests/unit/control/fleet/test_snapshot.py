@@ -13,7 +13,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND, TICK, from_seconds
 from nanny_ops.protocol.inventory import Fact
 from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.proxmox import LxcReport
@@ -150,7 +150,7 @@ def test_filters_by_guest_agent_cluster_age_and_state(site: Site) -> None:
     assert [row.vmid for row in site.rows(agent_id="a2")] == [101]
     assert [row.vmid for row in site.rows(cluster="lab")] == [row.vmid for row in site.rows(cluster="c1")] == [101, 100]
     assert site.rows(cluster="other") == site.rows(states=["gone"]) == []
-    assert [row.vmid for row in site.rows(before=micros(site.now) - 3600 * 1_000_000)] == [100]
+    assert [row.vmid for row in site.rows(before=site.now - 3600 * SECOND)] == [100]
     assert [row.vmid for row in site.rows(operation_id="patch-1")] == [100]
 
 
@@ -161,14 +161,14 @@ def test_rows_follow_their_scope_and_are_forgotten_when_old(site: Site) -> None:
     site.write(lambda tx: snapshot_store.rescope(tx, "c1", "c2"))
     assert {row.guest_id for row in site.rows()} == {None}
     site.write(lambda tx: snapshot_store.rescope(tx, "c2", "c1"))
-    assert site.write(lambda tx: snapshot_store.delete_old(tx, micros(site.now) + 1)) == 1
+    assert site.write(lambda tx: snapshot_store.delete_old(tx, site.now + TICK)) == 1
     assert site.one().state == "kept"
     row = site.database.read_now(lambda tx: snapshot_store.named(tx, "c1", 100, "snapshot", "nanny-2"))
     assert row is not None
     site.write(lambda tx: snapshot_store.put(tx, replace(row, id="twin", scope="c3"), known=False))
     site.write(lambda tx: snapshot_store.rescope(tx, "c3", "c1"))
     assert site.one().id == row.id
-    site.write(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], gone_at=micros(site.now)))
+    site.write(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], gone_at=site.now))
     assert (site.one().there, site.one().why) == (False, "Its guest was destroyed, and the snapshot with it.")
     site.write(lambda tx: snapshot.set_state(tx, [row], site.now))
     assert site.one().state == "gone"
@@ -178,7 +178,7 @@ def test_readings_are_those_of_guests_whose_lists_are_known() -> None:
     told = {"lxc_id": "lxc/101", "vmid": 101, "name": "g", "node": "pve1", "status": "running"}
     reports = [LxcReport(**told, snapshots=[]), LxcReport(**{**told, "vmid": 102})]  # type: ignore[arg-type]
     line = Fact(section="guest.snapshots", state="ok", at="1970-01-01T00:00:05Z")
-    [read] = snapshot.readings(reports, [line], 9_000_000, 9_000_000)
-    assert (read.vmid, read.at) == (101, 5_000_000)
-    [read] = snapshot.readings(reports, [], 9_000_000, 9_000_000)
-    assert read.at == 9_000_000
+    [read] = snapshot.readings(reports, [line], from_seconds(9), from_seconds(9))
+    assert (read.vmid, read.at) == (101, from_seconds(5))
+    [read] = snapshot.readings(reports, [], from_seconds(9), from_seconds(9))
+    assert read.at == from_seconds(9)

@@ -1,6 +1,6 @@
 """Whether a thing is there: yes, no, or nobody knows, and never a guess."""
 
-from datetime import UTC, datetime
+from datetime import datetime
 from types import SimpleNamespace
 from typing import Any
 
@@ -8,9 +8,10 @@ import pytest
 
 from nanny_ops.control.fleet.snapshot_status import LAG, LastReadings
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
+from nanny_ops.protocol.clock import SECOND, from_micros, from_seconds
 
-NOW = 10**15
-MADE = NOW - 5 * 3600 * 1_000_000
+NOW = from_seconds(10**9)
+MADE = NOW - 5 * 3600 * SECOND
 ROW = Snapshot(
     id="s", team_id="t", scope="c", target="lxc:100", vmid=100, kind="snapshot", name="nanny-1", agent_id="a",
     state="kept", state_at=MADE, created_at=MADE, made_at=MADE,
@@ -22,7 +23,7 @@ def guest(**more: Any) -> Any:
     return SimpleNamespace(**{**told, "body": {}, **more})
 
 
-def line(state: str = "ok", at: int | None = NOW, reason: str = "") -> Any:
+def line(state: str = "ok", at: datetime | None = NOW, reason: str = "") -> Any:
     return SimpleNamespace(state=state, at=at, reason=reason)
 
 
@@ -44,7 +45,7 @@ LISTED, EMPTY = {"snapshots": [{"name": "nanny-1"}]}, {"snapshots": list[Any]()}
         (LISTED, None, None),
         (LISTED, line("forbidden", None, "The token lacks VM.Audit."), None),
         (LISTED, line("stale"), None),
-        (LISTED, line(at=NOW - 4 * 3600 * 1_000_000), None),
+        (LISTED, line(at=NOW - 4 * 3600 * SECOND), None),
     ],
 )
 def test_only_a_fresh_list_says_no(body: Any, told: Any, there: bool | None) -> None:
@@ -52,8 +53,8 @@ def test_only_a_fresh_list_says_no(body: Any, told: Any, there: bool | None) -> 
 
 
 def test_until_somebody_looks_its_maker_is_believed_for_some_hours() -> None:
-    young = Snapshot(**{**vars(ROW), "made_at": NOW - 9_000_000})
-    found = LastReadings({"snapshot": {("c", "a", ""): line(at=NOW - 60_000_000)}}, NOW).get_presence(
+    young = Snapshot(**{**vars(ROW), "made_at": NOW - 9 * SECOND})
+    found = LastReadings({"snapshot": {("c", "a", ""): line(at=NOW - 60 * SECOND)}}, NOW).get_presence(
         young, guest(body=EMPTY)
     )
     assert (found.exists, found.age_seconds) == (True, 9)
@@ -64,8 +65,8 @@ def test_until_somebody_looks_its_maker_is_believed_for_some_hours() -> None:
 
 def test_a_guest_that_is_gone_or_in_the_dark_decides() -> None:
     assert judged(ROW, None, line()) is None
-    assert judged(ROW, guest(body=LISTED, gone_at=5), line()) is False
-    assert judged(ROW, guest(body=LISTED, unknown_since=5), line()) is None
+    assert judged(ROW, guest(body=LISTED, gone_at=from_micros(5)), line()) is False
+    assert judged(ROW, guest(body=LISTED, unknown_since=from_micros(5)), line()) is None
     assert judged(ROW, guest(body=LISTED), line(), "lxc/100") is True
     removed = Snapshot(**{**vars(ROW), "state": "removed"})
     assert judged(removed, guest(body=LISTED), line()) is False
@@ -77,7 +78,7 @@ def test_a_guest_that_is_gone_or_in_the_dark_decides() -> None:
     ("backup", "there"),
     [
         ({"found": True, "last_volume": "nanny-1", "last_at": 9}, True),
-        ({"found": True, "last_volume": "other", "last_at": NOW}, None),
+        ({"found": True, "last_volume": "other", "last_at": 10**9}, None),
         ({"found": True, "last_volume": "other", "last_at": 5}, False),
         ({"found": False}, False),
         (None, None),
@@ -86,13 +87,14 @@ def test_a_guest_that_is_gone_or_in_the_dark_decides() -> None:
 def test_of_backups_only_the_newest_is_told(backup: Any, there: bool | None) -> None:
     row = Snapshot(**{**vars(ROW), "kind": "backup"})
     assert judged(row, guest(body={"backup": backup}), line(), "pve1") is there
-    assert judged(row, guest(body={"backup": backup}, gone_at=5), line(), "pve1") is there  # it outlives its guest
+    assert (
+        judged(row, guest(body={"backup": backup}, gone_at=from_micros(5)), line(), "pve1") is there
+    )  # it outlives its guest
 
 
 def test_the_age_is_that_of_the_look() -> None:
-    told = LastReadings({"snapshot": {("c", "a", ""): line(at=NOW - 7_000_000)}}, NOW).get_presence(
+    told = LastReadings({"snapshot": {("c", "a", ""): line(at=NOW - 7 * SECOND)}}, NOW).get_presence(
         ROW, guest(body=LISTED)
     )
-    assert (told.age_seconds, told.checked_at) == (7, NOW - 7_000_000)
+    assert (told.age_seconds, told.checked_at) == (7, NOW - 7 * SECOND)
     assert LastReadings.of.__doc__ is not None
-    assert datetime.fromtimestamp(NOW / 10**6, UTC).year == 2001

@@ -10,6 +10,7 @@ from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import storage
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
+from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.inventory import StorageReport
 
 PLACE = Place(team_store.DEFAULT, "agent-1", None, "")
@@ -23,7 +24,7 @@ def told(used: int | None, node: str = "pve1", *, shared: bool = False) -> Stora
 
 
 def take(database: Database, *reports: StorageReport) -> list[str]:
-    changes = database.write_now(lambda tx: storage.ingest(tx, PLACE, reports, "agent-1", 1))
+    changes = database.write_now(lambda tx: storage.ingest(tx, PLACE, reports, "agent-1", from_micros(1)))
     return [f"{change.kind} {change.object}" for change in changes]
 
 

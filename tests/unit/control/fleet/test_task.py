@@ -1,16 +1,17 @@
 """Failed tasks are noted once, whoever tells of them, and a failed backup is an event."""
 
+from datetime import UTC, datetime
+
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import task
 from nanny_ops.control.fleet.store import task_store
 from nanny_ops.control.fleet.store.task_store import TaskFilter
-from nanny_ops.protocol.clock import from_micros
+from nanny_ops.protocol.clock import from_seconds
 from nanny_ops.protocol.inventory import TaskReport
 
 PLACE = Place(team_store.DEFAULT, "agent-1", None, "")
-SECOND = 1_000_000
 
 
 def told(upid: str, start: int, kind: str = "vzdump", end: int = 0) -> TaskReport:
@@ -19,7 +20,7 @@ def told(upid: str, start: int, kind: str = "vzdump", end: int = 0) -> TaskRepor
 
 def take(database: Database, *reports: TaskReport) -> list[str]:
     changes = database.write_now(
-        lambda tx: task.ingest(tx, PLACE, reports, "agent-1", 5000 * SECOND, 1000 * SECOND, 100 * SECOND)
+        lambda tx: task.ingest(tx, PLACE, reports, "agent-1", from_seconds(5000), from_seconds(1000), from_seconds(100))
     )
     return [f"{change.kind} {change.detail['task']}" for change in changes]
 
@@ -44,10 +45,10 @@ def test_an_impossible_instant_can_still_be_shown(database: Database) -> None:
     take(database, told("U1", 2**62))
     row = database.read_now(lambda tx: task_store.find(tx, "U1", {team_store.DEFAULT}))
     assert row is not None
-    assert row.started_at == 253_402_300_799 * SECOND
+    assert row.started_at == datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 
 
 def test_old_ones_go(database: Database) -> None:
     take(database, told("U1", 2000))
-    assert database.write_now(lambda tx: task_store.delete_old(tx, from_micros(5000 * SECOND))) == 0
-    assert database.write_now(lambda tx: task_store.delete_old(tx, from_micros(5001 * SECOND))) == 1
+    assert database.write_now(lambda tx: task_store.delete_old(tx, from_seconds(5000))) == 0
+    assert database.write_now(lambda tx: task_store.delete_old(tx, from_seconds(5001))) == 1

@@ -6,6 +6,7 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import series, usage
 from nanny_ops.control.fleet.store import usage_store
+from nanny_ops.protocol.clock import EPOCH, from_micros
 from tests.unit.control.fleet.site import REPORT
 
 
@@ -60,7 +61,12 @@ def test_the_same_reading_is_kept_once(database: Database) -> None:
     body = usage.packed(report(), lambda _node: True)
     assert body is not None
     for _ in range(2):
-        database.write_now(lambda tx: usage.keep(tx, team_store.DEFAULT, "s", "agent-1", 5, body))
-    rows = database.read_now(lambda tx: list(usage_store.between(tx, "s", {team_store.DEFAULT}, 0, 10, 10)))
+        database.write_now(lambda tx: usage.keep(tx, team_store.DEFAULT, "s", "agent-1", from_micros(5), body))
+    rows = database.read_now(
+        lambda tx: list(usage_store.between(tx, "s", {team_store.DEFAULT}, EPOCH, from_micros(10), 10))
+    )
     assert [row.body for row in rows] == [body]
-    assert database.read_now(lambda tx: list(usage_store.between(tx, "s", {"team-other"}, 0, 10, 10))) == []
+    assert (
+        database.read_now(lambda tx: list(usage_store.between(tx, "s", {"team-other"}, EPOCH, from_micros(10), 10)))
+        == []
+    )

@@ -15,9 +15,8 @@ from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http.streams import BACKLOG, Stream, StreamResponse, Streams, encode, greeting
 from nanny_ops.errors import Unavailable
-from nanny_ops.protocol.clock import micros
 
-AT = micros(datetime(2026, 1, 31, tzinfo=UTC))
+AT = datetime(2026, 1, 31, tzinfo=UTC)
 
 
 class Listener:

@@ -5,14 +5,13 @@ from typing import Any
 
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.investigations import context
-from nanny_ops.protocol.clock import micros
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.investigations.site import Site
 
 
 async def test_only_relevant_changes_are_in_the_diagnosis(site: Site) -> None:
     def happen(kind: str, target: str, detail: dict[str, Any], cluster: str = "c1", days: int = 0) -> None:
-        place, at = fleet_events.Place(TEAM, cluster, cluster, ""), micros(site.now - timedelta(days=days))
+        place, at = fleet_events.Place(TEAM, cluster, cluster, ""), site.now - timedelta(days=days)
         site.write(
             lambda tx: fleet_events.emit(tx, place, [fleet_events.Change(kind, target, node="pve1", detail=detail)], at)
         )

@@ -5,7 +5,6 @@ from datetime import timedelta
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders import order_service
-from nanny_ops.protocol.clock import micros
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.investigations.site import AGENT, Site
 
@@ -14,7 +13,7 @@ def test_tagged_targets_are_investigated_in_turn_once_per_interval(site: Site) -
     site.configure(investigation_schedule_hours=6, investigation_schedule_tag="prod")
 
     def tick() -> list[str]:
-        site.write(lambda tx: agent_store.change(tx, AGENT.id, tags=["prod"], last_seen=micros(site.now)))
+        site.write(lambda tx: agent_store.change(tx, AGENT.id, tags=["prod"], last_seen=site.now))
         site.write(
             lambda tx: trigger.place(tx, list(trigger.scheduled(tx, site.settings, site.now)), site.settings, site.now)
         )

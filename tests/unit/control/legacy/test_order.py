@@ -21,7 +21,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import options
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, SECOND
 from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.patch import PackageChange, PatchRequest
 
@@ -31,7 +31,7 @@ ASKED = {"mode": "apply", "timeout_seconds": 60, "exclude": [], "only": [], "sec
 
 
 def operation(now: datetime, **asked: Any) -> StoredOrder:
-    at = micros(now)
+    at = now
     placed = StoredOrder(
         "patch-1",
         team_store.DEFAULT,
@@ -43,7 +43,7 @@ def operation(now: datetime, **asked: Any) -> StoredOrder:
         "user-1",
         at,
         at,
-        at + 10**9,
+        at + 1000 * SECOND,
     )
     return replace(placed, script_id="apt-0123456789abcdef")
 
@@ -56,7 +56,7 @@ def script(script_id: str, now: datetime) -> script_store.Script:
 def placed(database: Database, now: datetime) -> StoredOrder:
     for agent in (AGENT, OTHER):
         row = agent_store.Agent(
-            agent.id, agent.team_id, "pve1", "debian", "debian", "1", "", "6", "linux", [], "active", micros(now)
+            agent.id, agent.team_id, "pve1", "debian", "debian", "1", "", "6", "linux", [], "active", now
         )
         database.write_now(lambda tx, row=row: agent_store.add(tx, row))
     return database.write_now(lambda tx: lifecycle.create(tx, operation(now)))
@@ -81,7 +81,7 @@ def test_fetching_its_script_begins_an_order_and_only_that(
     fetch(AGENT, placed.id, right)
     fetch(AGENT, placed.id, right)  # the first answer may have been lost
     present = _present(database)
-    assert (present.status, present.started_at) == ("running", micros(now))
+    assert (present.status, present.started_at) == ("running", now)
     assert not legacy_order.never_started(present)
 
 
@@ -203,7 +203,7 @@ def test_an_exit_code_is_a_number(code: str) -> None:
     [("active", 0, "healthy"), ("active", 301, "stale"), ("active", 901, "inactive"), ("revoked", 0, "inactive")],
 )
 def test_health_is_told_in_their_words(now: datetime, status: str, silence: int, health: str) -> None:
-    seen = micros(now) - silence * 1_000_000
-    row = agent_store.Agent("a", "t", "h", "debian", "debian", "1", "", "6", "linux", [], status, 0, last_seen=seen)
+    seen = now - silence * SECOND
+    row = agent_store.Agent("a", "t", "h", "debian", "debian", "1", "", "6", "linux", [], status, EPOCH, last_seen=seen)
     assert action.to_status(row, now)["health"] == health
     assert action.to_legacy(replace(row, last_seen=None), now)["last_seen"] == ""

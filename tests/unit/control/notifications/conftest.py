@@ -13,7 +13,6 @@ from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.notification import NotificationRequest
 from tests.fakes.receiver import Hook, serve_hook
 from tests.unit.control.documents.test_corpus import ADMIN, TEAM
@@ -35,7 +34,7 @@ class Site:
 
     def emit(self, kind: str, about: str = "lxc/101", team_id: str = TEAM, **detail: Any) -> None:
         place, event = fleet_events.Place(team_id, "", None, ""), fleet_events.Change(kind, about, detail=detail)
-        self.database.write_now(lambda tx: fleet_events.emit(tx, place, [event], micros(self.now)))
+        self.database.write_now(lambda tx: fleet_events.emit(tx, place, [event], self.now))
 
     def queued(self) -> list[dict[str, Any]]:
         self.database.write_now(lambda tx: outbox.collect(tx, self.target_id, self.now))

@@ -19,6 +19,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import result
 from nanny_ops.errors import Conflict, Fenced, Forbidden, Later, LeaseHeld, NotFound, TargetBusy
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import Ack, AckAnswer, Renew
 from nanny_ops.protocol.patch import ResultMetadata
 from tests.unit.control.orders.test_lifecycle import order
@@ -88,14 +89,14 @@ def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
 
 def filled(database: Database, now: datetime) -> Plane:
     facts = {"cluster_id": "c", "cluster_name": "c", "nodes": 2, "quorate": 1, "version": 1, "body": {}}
-    facts |= {"created_at": 0, "updated_at": 0, "reported_by": "x"}
+    facts |= {"created_at": EPOCH, "updated_at": EPOCH, "reported_by": "x"}
     database.write_now(lambda tx: team_store.ensure_default(tx, now))
     database.write_now(
         lambda tx: tx.connection.execute(clusters.insert().values(id="cluster-1", team_id=team_store.DEFAULT, **facts))
     )
     for agent in (ONE, TWO, FAR):
         row = agent_store.Agent(
-            agent.id, agent.team_id, agent.hostname, "debian", "debian", "1", "", "6.8", "linux", [], "active", 0
+            agent.id, agent.team_id, agent.hostname, "debian", "debian", "1", "", "6.8", "linux", [], "active", EPOCH
         )
         joined = replace(row, cluster_pk=None if agent is FAR else "cluster-1")
         database.write_now(lambda tx, joined=joined: agent_store.add(tx, joined))

@@ -16,7 +16,6 @@ from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, Forbidden, NotFound
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import ENDED, MOVES, OPEN, Ack, Status
 
 MINE = HostAgent("agent-mine", team_store.DEFAULT, "pve1")
@@ -43,9 +42,9 @@ def order(now: datetime, name: str = "patch-1", agent: HostAgent = MINE) -> Stor
         script_id="apt-1",
         request=asked,
         created_by="user-1",
-        created_at=micros(now),
-        updated_at=micros(now),
-        expires_at=micros(now + timedelta(hours=1)),
+        created_at=now,
+        updated_at=now,
+        expires_at=now + timedelta(hours=1),
     )
 
 
@@ -64,7 +63,7 @@ def placed(database: Database, now: datetime) -> StoredOrder:
             "linux",
             [],
             "active",
-            micros(now),
+            now,
         )
         database.write_now(lambda tx, row=row: agent_store.add(tx, row))
     return database.write_now(lambda tx: lifecycle.create(tx, order(now)))
@@ -121,7 +120,7 @@ def test_what_is_cancelled_is_not_begun(database: Database, placed: StoredOrder,
 
 
 def test_the_sweep_expires_what_is_due_and_nothing_else(database: Database, placed: StoredOrder, now: datetime) -> None:
-    later = replace(order(now, "patch-2"), expires_at=micros(now + timedelta(days=1)))
+    later = replace(order(now, "patch-2"), expires_at=now + timedelta(days=1))
     database.write_now(lambda tx: lifecycle.create(tx, later))
     assert database.write_now(lambda tx: lifecycle.sweep(tx, now)) == []
     swept = database.write_now(lambda tx: lifecycle.sweep(tx, now + timedelta(hours=1)))

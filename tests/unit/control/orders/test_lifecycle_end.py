@@ -13,7 +13,6 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.lifecycle import QUIET, emit_end
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Kind
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -21,7 +20,7 @@ from tests.unit.control.batch_site import PERSON, TEAM
 
 def test_an_end_is_told_with_what_a_follow_up_needs(database: Database, now: datetime) -> None:
     batch_site.build(database, now)
-    at = micros(now)
+    at = now
     order = StoredOrder(
         "patch-1", TEAM, "a1", "patch", "completed", "lxc:100", {"mode": "apply"}, "user-1", at, at, at, outcome="ok"
     )  # fmt: skip
@@ -48,7 +47,7 @@ def test_an_end_is_told_with_what_a_follow_up_needs(database: Database, now: dat
 @pytest.mark.parametrize("kind", get_args(Kind))
 def test_the_end_of_every_kind_is_found_by_it(database: Database, now: datetime, kind: str) -> None:
     batch_site.build(database, now)
-    at = micros(now)
+    at = now
     order = StoredOrder("order-1", TEAM, "a1", kind, "completed", "host", {}, "user-1", at, at, at, outcome="ok")
     database.write_now(lambda tx: emit_end(tx, order, now))
     for wanted, number in ((kind, 1), (f"{kind}.ended", 1), ("guest", 0)):

@@ -1,7 +1,7 @@
 """An operation's wire record carries every field of the guide, with its type."""
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any, cast
 
 import pytest
@@ -18,7 +18,7 @@ from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResu
 from nanny_ops.protocol.patch import ScriptUpload
 from tests.unit.control import batch_site
 
-AT = 1_767_225_600_000_000
+AT = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 def operation(kind: str, request: dict[str, Any], **more: Any) -> StoredOrder:

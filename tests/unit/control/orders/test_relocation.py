@@ -12,6 +12,7 @@ from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.inventory import UNNAMED
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest
@@ -76,7 +77,8 @@ def test_who_asks_to_begin_where_the_guest_is_no_more_is_told_no(
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize(
-    ("values", "reason"), [({"node": "pve3"}, "has moved to pve3, where no agent runs"), ({"gone_at": 5}, "is gone")]
+    ("values", "reason"),
+    [({"node": "pve3"}, "has moved to pve3, where no agent runs"), ({"gone_at": from_micros(5)}, "is gone")],
 )
 def test_where_nobody_can_carry_it_out_it_ends_as_lost(
     site: Database, now: datetime, values: dict[str, object], reason: str
@@ -91,7 +93,7 @@ def test_where_nobody_can_carry_it_out_it_ends_as_lost(
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_what_has_begun_or_cannot_be_known_stays(site: Database, now: datetime) -> None:
     order = placed(site, now)
-    assert moved(site, now, node="pve2", unknown_since=5) == []
+    assert moved(site, now, node="pve2", unknown_since=from_micros(5)) == []
     assert row(site, order).agent_id == "a1"
     agent, ack = HostAgent("a1", TEAM, "pve1"), Ack(state="running", claim="c")
     site.write_now(lambda tx: leases.acknowledge(tx, agent, order.id, ack, now))

@@ -17,6 +17,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import agent_update
 from nanny_ops.control.scripts.store import release_store
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.update import UpdateRequest, UpdateResult
@@ -56,7 +57,7 @@ def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
     database.write_now(lambda tx: team_store.ensure_default(tx, now))
     for who in (AGENT, OLD):
         row = agent_store.Agent(
-            who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", 0
+            who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", EPOCH
         )
         database.write_now(lambda tx, row=row, who=who: agent_store.add(tx, replace(row, dialect=who.dialect)))
     release = release_store.Release(RELEASE, team_store.DEFAULT, "2.0", "0" * 64, 5, "user-1", now)

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.protocol.clock import EPOCH
 from tests.fakes.simulated_fleet import SimulatedFleet
 
 HOSTS: dict[str, Any] = {"select": {"kinds": ["host"]}, "reboot": "always", "wait_seconds": 120}
@@ -40,7 +41,7 @@ def test_a_stopped_member_of_an_ha_group_blocks_no_other(sim: SimulatedFleet) ->
     assert sim.begun() == ["db"]
 
 
-@pytest.mark.parametrize("state", [{"status": "stopped"}, {"unknown_since": 1}, {}])
+@pytest.mark.parametrize("state", [{"status": "stopped"}, {"unknown_since": EPOCH}, {}])
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_the_last_member_is_left_alone(sim: SimulatedFleet, state: dict[str, Any]) -> None:
     sim.machines["web1"].outcome = "unhealthy"
@@ -63,7 +64,7 @@ def test_nodes_reboot_one_after_the_other(sim: SimulatedFleet) -> None:
     ("name", "state"),
     [
         ("pve3", {"online": 0}),
-        ("pve3", {"unknown_since": 1}),
+        ("pve3", {"unknown_since": EPOCH}),
         ("pve1", {"body": {"votes": 2}}),
         ("lab", {"quorate": 0}),
         ("lab", {"nodes": 4}),

@@ -15,6 +15,7 @@ from nanny_ops.control.patching import forecast
 from nanny_ops.control.patching.forecast_protection import NOT_PATCHED, UNPROTECTED
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.protocol.clock import EPOCH, from_micros
 from nanny_ops.protocol.feature import ANNOUNCED, BACKUP_FALLBACK
 from nanny_ops.protocol.policy import JOB_PRIVILEGES, JobToken, PolicyReport
 from nanny_ops.protocol.rollout import PlannedTarget
@@ -44,7 +45,7 @@ def tell(fleet: ScheduledFleet, **fields: Any) -> None:
 def node(night: ScheduledFleet) -> ScheduledFleet:
     rows = [
         storage_store.Storage(
-            name, TEAM, "lab", "lab", "pve1", name, kind, "available", False, content, 0, size, "pve1", 0, 0
+            name, TEAM, "lab", "lab", "pve1", name, kind, "available", False, content, 0, size, "pve1", EPOCH, EPOCH
         )
         for name, kind, content, size in (
             ("pool", "zfspool", "rootdir", 2**40),
@@ -132,7 +133,7 @@ def test_a_virtual_machine_needs_the_token_for_any_patch(node: ScheduledFleet) -
 
 def test_a_selection_that_became_empty(node: ScheduledFleet) -> None:
     node.add(select={"names": ["web1"]})
-    node.report("web1", gone_at=1)
+    node.report("web1", gone_at=from_micros(1))
     assert warnings(node) == [schedule_forecast.NO_TARGET]
 
 

@@ -22,7 +22,7 @@ from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import EPOCH, from_micros, stamp
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRecord, PatchRequest, script_argv
 from nanny_ops.protocol.patch_order import Hold
@@ -37,9 +37,7 @@ pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
     """Return a store with one agent, and two containers on its node of which one is tagged."""
-    made = Agent(
-        "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
-    )
+    made = Agent("agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", now)
     database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     rows = [_guest(100, "db;prod"), _guest(101, "web")]
@@ -61,8 +59,8 @@ def _guest(vmid: int, tags: str) -> dict[str, Any]:
         "tags": tags,
         "body": {},
         "reported_by": "agent-1",
-        "created_at": 0,
-        "updated_at": 0,
+        "created_at": EPOCH,
+        "updated_at": EPOCH,
     }
 
 
@@ -149,9 +147,9 @@ def test_others_see_none_and_viewers_change_none(site: Database, now: datetime) 
         site.write_now(lambda tx: hold_admin.remove(tx, VIEWER, row.id, now))
     with pytest.raises(NotFound):
         site.read_now(lambda tx: hold_admin.visible(tx, STRANGER, row.id))
-    other = replace(row, id="exception-2", removed_at=1)
+    other = replace(row, id="exception-2", removed_at=from_micros(1))
     site.write_now(lambda tx: hold_store.add(tx, other))
-    assert site.read_now(lambda tx: hold_store.page(tx, [team_store.DEFAULT], 9, 0, micros(now))) == ([row], 1)
+    assert site.read_now(lambda tx: hold_store.page(tx, [team_store.DEFAULT], 9, 0, now)) == ([row], 1)
     assert site.read_now(lambda tx: hold_store.page(tx, STRANGER.teams, 9, 0, None)) == ([], 0)
 
 

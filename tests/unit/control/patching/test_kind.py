@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, from_micros
 from nanny_ops.protocol.patch import PatchRequest
 
 PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
@@ -31,9 +31,7 @@ SYSTEMS = [("", "dnf"), ("centos:7", "yum"), ("rocky:9.4", "dnf"), ("debian:12",
 
 @pytest.fixture
 def agent(database: Database, now: datetime) -> Agent:
-    made = Agent(
-        "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", micros(now)
-    )
+    made = Agent("agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", now)
     database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     return made
@@ -73,7 +71,7 @@ def test_a_guest_decides_about_its_script(database: Database, agent: Agent, now:
     for vmid, ostype, extra in (
         (100, "debian", {}),
         (101, "gentoo", {}),
-        (102, "debian", {"gone_at": 1}),
+        (102, "debian", {"gone_at": from_micros(1)}),
         (103, "", {}),
     ):
         row = _guest(vmid, ostype, **extra)
@@ -107,7 +105,7 @@ def _guest(vmid: int, ostype: str, **extra: Any) -> dict[str, Any]:
     return {
         "id": f"g{vmid}", "team_id": team_store.DEFAULT, "scope": "agent-1", "vmid": vmid, "kind": "lxc", "name": "ct",
         "node": "pve1", "status": "running", "ostype": ostype, "tags": "", "body": {}, "reported_by": "agent-1",
-        "created_at": 0, "updated_at": 0, "gone_at": None, **extra,
+        "created_at": EPOCH, "updated_at": EPOCH, "gone_at": None, **extra,
     }  # fmt: skip
 
 

@@ -16,7 +16,6 @@ from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PackageChange
 
 WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "viewer"})
@@ -33,7 +32,7 @@ class Results:
     def enrol(self, name: str) -> None:
         row = agent_store.Agent(
             name, team_store.DEFAULT, f"host-{name}", "debian", "debian", "1", "", "", "linux", [], "active",
-            micros(self.now), last_seen=micros(self.now),
+            self.now, last_seen=self.now,
         )  # fmt: skip
         self.database.write_now(lambda tx: agent_store.add(tx, row))
 
@@ -41,7 +40,7 @@ class Results:
         self, mode: str, *changes: PackageChange, agent: str = "agent-1", target: str = "lxc:100", **asked: Any
     ) -> None:
         self.count, self.now = self.count + 1, self.now + timedelta(minutes=1)
-        at = micros(self.now)
+        at = self.now
         done = StoredOrder(
             f"patch-{self.count}", team_store.DEFAULT, agent, "patch", "completed", target, {"mode": mode, **asked},
             "user-1", at, at, at,
@@ -128,7 +127,7 @@ def test_a_bad_bound_is_refused(results: Results, version: str) -> None:
 
 def test_a_row_names_the_machine_and_the_guest(results: Results) -> None:
     results.end("dry-run", change("1", "2", security=True))
-    at = micros(results.now)
+    at = results.now
     guest = proxmox_store.Guest(
         "guest-1",
         team_store.DEFAULT,
@@ -155,7 +154,7 @@ def test_a_row_names_the_machine_and_the_guest(results: Results) -> None:
 
 
 def test_a_migrated_guest_is_not_counted_twice(results: Results) -> None:
-    at = micros(results.now)
+    at = results.now
     lab = proxmox_store.Cluster("cluster-1", team_store.DEFAULT, "lab-1", "lab", 2, 1, 1, {}, "agent-1", at, at)
 
     def join(tx: package_store.Tx) -> None:

@@ -14,6 +14,7 @@ from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune
 from nanny_ops.errors import Conflict, Forbidden, NotFound
+from nanny_ops.protocol.clock import from_micros
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.policy import PolicyReport
 from nanny_ops.protocol.prune import PruneRequest, PruneResult, Pruning, Removal
@@ -102,7 +103,7 @@ def test_each_reason_to_spare_is_told(site: Site) -> None:
     for why, change in (
         ("cannot", lambda tx: agent_store.change(tx, "a1", features=[])),
         ("no_agent", lambda tx: agent_store.change(tx, "a1", status="revoked")),
-        ("unknown", lambda tx: inventory_store.mark_guests(tx, ["guest-100"], unknown_since=5)),
+        ("unknown", lambda tx: inventory_store.mark_guests(tx, ["guest-100"], unknown_since=from_micros(5))),
     ):
         site.write(change)
         assert {one.why for one in order(site, guest_id="guest-100").spared} == {"foreign", why}

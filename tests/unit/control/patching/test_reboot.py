@@ -23,7 +23,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import reboot
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound, TargetBusy, ValidationFailed
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, from_micros
 from nanny_ops.protocol.dialect import NANNYAGENT
 from nanny_ops.protocol.feature import REBOOT
 from nanny_ops.protocol.inventory import GuestUsage, NodeUsage
@@ -36,7 +36,6 @@ AGENT = HostAgent("agent-1", team_store.DEFAULT, "pve1.example.com", dialect=NAN
 NEW = HostAgent("agent-2", team_store.DEFAULT, "pve2")
 PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
 VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {team_store.DEFAULT: "viewer"})
-SECOND = 1_000_000
 
 
 class Plane:
@@ -63,7 +62,7 @@ class Plane:
     def tick(self, seconds: int, guests: list[GuestUsage] | None = None, nodes: list[NodeUsage] | None = None) -> None:
         """Let time pass, then take a report, then do what the ticker does."""
         self.now += timedelta(seconds=seconds)
-        uptimes = Uptimes(AGENT.id, guests or [], nodes or [], micros(self.now), micros(self.now))
+        uptimes = Uptimes(AGENT.id, guests or [], nodes or [], self.now, self.now)
         self.database.write_now(lambda tx: legacy_reboot.observe_uptimes(tx, uptimes))
         self.database.write_now(lambda tx: legacy_reboot.complete_confirmed(tx, self.now))
         self.database.write_now(lambda tx: leases.sweep(tx, self.now))
@@ -84,7 +83,7 @@ def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
     database.write_now(lambda tx: team_store.ensure_default(tx, now))
     for who in (AGENT, NEW):
         row = agent_store.Agent(
-            who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", 0
+            who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", EPOCH
         )
         database.write_now(lambda tx, row=row, who=who: agent_store.add(tx, replace(row, dialect=who.dialect)))
     database.write_now(lambda tx: agent_store.change(tx, NEW.id, features=[REBOOT]))
@@ -109,11 +108,24 @@ def test_whatever_ran_at_the_acknowledgement_proves_nothing(
     acknowledged: int, before: int, since: int, timeout: int
 ) -> None:
     asked = {"timeout_seconds": timeout, "reason": ""}
-    running = StoredOrder("r", "t", AGENT.id, "reboot", "running", "host", asked, "u", 0, 0, 0, started_at=acknowledged)
+    running = StoredOrder(
+        "r",
+        "t",
+        AGENT.id,
+        "reboot",
+        "running",
+        "host",
+        asked,
+        "u",
+        EPOCH,
+        EPOCH,
+        EPOCH,
+        started_at=from_micros(acknowledged),
+    )
     read = acknowledged + since
     uptime = before + since  # it runs since before the agent acknowledged
-    assert not legacy_reboot.confirms_reboot(running, read - uptime)
-    assert not legacy_reboot.confirms_reboot(replace(running, started_at=None), read)
+    assert not legacy_reboot.confirms_reboot(running, from_micros(read - uptime))
+    assert not legacy_reboot.confirms_reboot(replace(running, started_at=None), from_micros(read))
 
 
 def test_the_same_order_with_the_same_key_reboots_once(plane: Plane) -> None:

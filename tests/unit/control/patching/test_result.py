@@ -18,7 +18,7 @@ from nanny_ops.control.patching import result
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import OperationMismatch
 from nanny_ops.protocol import patch_report
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND
 from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, Step
@@ -29,16 +29,16 @@ TOLD = ResultMetadata(operation_id="patch-1", success=True, package_list=[Packag
 
 def operation(now: datetime) -> StoredOrder:
     asked = {"mode": "apply", "timeout_seconds": 60}
-    at = micros(now)
+    at = now
     return StoredOrder(
-        "patch-1", team_store.DEFAULT, AGENT.id, "patch", "pending", "host", asked, "user-1", at, at, at + 10**9
+        "patch-1", team_store.DEFAULT, AGENT.id, "patch", "pending", "host", asked, "user-1", at, at, at + 1000 * SECOND
     )
 
 
 @pytest.fixture
 def placed(database: Database, now: datetime) -> StoredOrder:
     row = agent_store.Agent(
-        AGENT.id, AGENT.team_id, "pve1", "debian", "debian", "1", "", "6", "linux", [], "active", micros(now)
+        AGENT.id, AGENT.team_id, "pve1", "debian", "debian", "1", "", "6", "linux", [], "active", now
     )
     database.write_now(lambda tx: agent_store.add(tx, row))
     return database.write_now(lambda tx: lifecycle.create(tx, operation(now)))
@@ -70,7 +70,7 @@ def test_an_expired_order_gets_its_true_end(database: Database, placed: StoredOr
     assert taken.order.status == "completed"
     assert taken.order.result is not None
     assert [past["status"] for past in taken.order.result["history"]] == ["expired"]
-    assert taken.order.started_at == placed.created_at + 5_000_000
+    assert taken.order.started_at == placed.created_at + 5 * SECOND
 
 
 @pytest.mark.usefixtures("placed")

@@ -10,7 +10,6 @@ from nanny_ops.control.patching import batches
 from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.review_store import changes
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PackageChange
 from tests.unit.control.batch_site import PERSON, TEAM, build, guest
 
@@ -26,7 +25,7 @@ def dry_run(tx: Tx, now: datetime, *names: str) -> batches.Plan:
 
 def test_the_same_vmid_elsewhere_is_not_picked(database: Database, now: datetime) -> None:
     build(database, now)
-    twin = guest(100, "twin", "pve9", micros(now), id="twin", scope="other", cluster_pk=None)
+    twin = guest(100, "twin", "pve9", now, id="twin", scope="other", cluster_pk=None)
     database.write_now(lambda tx: inventory_store.add_guests(tx, [twin]))
     planned = database.write_now(lambda tx: dry_run(tx, now, "web1"))
     assert ([target.name for target, _ in planned.orders], planned.batch.skipped) == (["web1"], [])

@@ -12,7 +12,6 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import scheduled_scan
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.operation import Status
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -34,7 +33,7 @@ class Site:
 
         def write(tx: Tx) -> list[StoredOrder]:
             for key in ("a1", "a2"):
-                agent_store.change(tx, key, last_seen=micros(self.now))
+                agent_store.change(tx, key, last_seen=self.now)
             return scheduled_scan.place(tx, scheduled_scan.find_due(tx, DAY, self.now), self.now)
 
         return self.database.write_now(write)
@@ -105,6 +104,6 @@ def test_more_agents_cost_no_more_queries(site: Site) -> None:
     known = site.database.read_now(lambda tx: agent_store.find(tx, "a1"))
     assert known is not None
     for number in range(5):
-        more = replace(known, id=f"more-{number}", last_seen=micros(site.now))
+        more = replace(known, id=f"more-{number}", last_seen=site.now)
         site.database.write_now(lambda tx, more=more: agent_store.add(tx, more))
     assert cost_of(site.database, read).queries == before

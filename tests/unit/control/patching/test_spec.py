@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.patch_order import PatchOptions
 
 OLDEST = {
@@ -18,7 +19,9 @@ OLDEST = {
 
 
 def stored(kind: str, request: dict[str, Any], result: dict[str, Any] | None = None) -> StoredOrder:
-    return StoredOrder("o-1", "t", "a", kind, "completed", "lxc:100", request, "u", 0, 0, 0, vmid=100, result=result)
+    return StoredOrder(
+        "o-1", "t", "a", kind, "completed", "lxc:100", request, "u", EPOCH, EPOCH, EPOCH, vmid=100, result=result
+    )
 
 
 @pytest.mark.parametrize("result", [None, {}, {"of_a_later_release": 1}])

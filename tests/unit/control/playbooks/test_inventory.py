@@ -13,6 +13,7 @@ from nanny_ops.control.db.tables.core import teams as team_table
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.clock import EPOCH
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 EVIL = "{{ lookup('pipe', 'id') }}"
@@ -21,7 +22,7 @@ EVIL = "{{ lookup('pipe', 'id') }}"
 def _agent(name: str, ip: str, **more: Any) -> Agent:
     values = {"team_id": team_store.DEFAULT, "hostname": name, "primary_ip": ip, "status": "active", **more}
     rest = {"platform": "debian", "platform_family": "debian", "version": "1", "kernel_version": "6", "os_type": "x"}
-    return Agent(**{"id": f"agent-{name}-{ip}"[:64], "all_ips": [], "created_at": 0, **rest, **values})
+    return Agent(**{"id": f"agent-{name}-{ip}"[:64], "all_ips": [], "created_at": EPOCH, **rest, **values})
 
 
 def _guest(vmid: int, name: str, **more: Any) -> dict[str, Any]:
@@ -38,8 +39,8 @@ def _guest(vmid: int, name: str, **more: Any) -> dict[str, Any]:
         "tags": "web;db-1",
         "reported_by": "agent-1",
         "body": {"addresses": ["127.0.0.1", f"10.0.1.{vmid}/24"]},
-        "created_at": 0,
-        "updated_at": 0,
+        "created_at": EPOCH,
+        "updated_at": EPOCH,
         **more,
     }
 

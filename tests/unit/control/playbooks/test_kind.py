@@ -15,7 +15,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import EPOCH, micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.playbook_run import PlaybookRunRequest
 from tests.unit.control.playbooks.test_runs import ADMIN, ENTRY, OK, end, place
 
@@ -49,7 +49,7 @@ def test_expiry_and_retention_of_other_orders_leave_runs_alone(database: Databas
     database.write_now(lambda tx: playbook_run.begin(tx, running.id, now))
     later = now + timedelta(days=999)
     assert database.write_now(lambda tx: lifecycle.sweep(tx, later)) == []
-    assert database.write_now(lambda tx: retention_store.old(tx, micros(later), micros(later), 9)) == []
+    assert database.write_now(lambda tx: retention_store.old(tx, later, later, 9)) == []
     assert database.read_now(lambda tx: team_content_store.count(tx, ended.team_id, EPOCH)) == {"open playbook runs": 2}
 
 

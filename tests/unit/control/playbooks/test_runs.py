@@ -21,7 +21,7 @@ from nanny_ops.control.playbooks.kind import KIND
 from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, TokenExpired, TokenInvalid, ValidationFailed
-from nanny_ops.protocol.clock import EPOCH, micros
+from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.playbook import Playbook, PlaybookOption
 from nanny_ops.protocol.playbook_run import NewHost, PlaybookRunRequest, RunOutcome
 
@@ -200,7 +200,7 @@ def test_a_check_for_other_new_hosts_allows_nothing(database: Database, now: dat
 def _run(now: datetime) -> StoredOrder:
     return StoredOrder(
         id="run-1", team_id=team_store.DEFAULT, agent_id="", kind="playbook", status="running", target="fleet",
-        request={"timeout_seconds": 60}, created_by="user-1", created_at=micros(now), updated_at=0, expires_at=NEVER,
+        request={"timeout_seconds": 60}, created_by="user-1", created_at=now, updated_at=EPOCH, expires_at=NEVER,
     )  # fmt: skip
 
 

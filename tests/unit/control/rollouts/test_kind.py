@@ -4,7 +4,6 @@ from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import retention_store, wakeup_store
 from nanny_ops.control.rollouts import view as rollout_view
-from nanny_ops.protocol.clock import micros
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.rollouts.site import ONE_BY_ONE
@@ -22,7 +21,7 @@ def test_cancelling_lets_running_orders_finish(sim: SimulatedFleet) -> None:
 def test_retention_and_the_removal_of_a_team(sim: SimulatedFleet) -> None:
     ended, waiting = sim.start(), sim.start(approvers=1)
     sim.run()
-    old = sim.database.write_now(lambda tx: retention_store.old(tx, micros(sim.now), micros(sim.now), 100))
+    old = sim.database.write_now(lambda tx: retention_store.old(tx, sim.now, sim.now, 100))
     assert ended in old
     sim.database.write_now(lambda tx: retention_store.drop(tx, old))
     assert [item.id for item in sim.database.read_now(lambda tx: rollout_view.page(tx, PERSON, 9, 0))[0]] == [waiting]

@@ -9,7 +9,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.protocol.clock import micros, stamp
+from nanny_ops.protocol.clock import SECOND, stamp
 from nanny_ops.protocol.feature import ANNOUNCED, QUESTIONS
 from nanny_ops.protocol.policy import JobToken, PolicyReport
 from tests.support.console_site import Reporter
@@ -26,7 +26,7 @@ def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:
 
 def test_lost_quorum_a_full_storage_and_a_silent_agent(console: TestClient, fleet: TestClient, now: datetime) -> None:
     Reporter(fleet).report(now + timedelta(seconds=1), 1, quorate=0)
-    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a2", last_seen=micros(now) - 10**10))
+    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a2", last_seen=now - 10_000 * SECOND))
     page = console.get("/console").text
     for problem in ("Cluster lab has no quorum", "Storage local on pve1 is 95 % full", "The agent on pve2 is silent"):
         assert problem in page

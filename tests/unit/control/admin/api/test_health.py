@@ -7,7 +7,6 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db import storage_fault
-from nanny_ops.protocol.clock import micros
 
 
 def test_a_cluster_that_nobody_reports_is_not_healthy(fleet: TestClient, now: datetime) -> None:
@@ -15,7 +14,7 @@ def test_a_cluster_that_nobody_reports_is_not_healthy(fleet: TestClient, now: da
         found = fleet.get("/health/dependencies").json()["dependencies"]
         return [one["status"] for name, one in found.items() if name.startswith("proxmox/")]
 
-    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", last_seen=micros(now)))
+    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", last_seen=now))
     assert clusters() == ["healthy"]
     fleet.app.state.control.clock = lambda: now + timedelta(minutes=50)
     assert clusters() == ["unhealthy"]

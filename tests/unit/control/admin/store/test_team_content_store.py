@@ -28,7 +28,7 @@ def test_a_team_is_dropped_alone(database: Database) -> None:
         team_store.ensure_default(tx, EPOCH)
         team_store.add(tx, "team-1", "one", EPOCH)
         for team_id in (team_store.DEFAULT, "team-1"):
-            row = {"team_id": team_id, "topic": "t", "subject": "s", "kind": "k", "payload": {}, "at": 0}
+            row = {"team_id": team_id, "topic": "t", "subject": "s", "kind": "k", "payload": {}, "at": EPOCH}
             tx.connection.execute(events.insert().values(row))
         team_content_store.drop(tx, "team-1")
         return list(tx.connection.execute(events.select()).scalars())
@@ -44,10 +44,12 @@ def test_what_a_former_identity_found_out_outlives_its_team(database: Database) 
         team_store.ensure_default(tx, EPOCH)
         team_store.add(tx, "team-1", "one", EPOCH)
         for name in ("former", "heir"):
-            agent_store.add(tx, Agent(name, "team-1", "pve1", "", "", "", "", "", "linux", [], "active", 0))
-        order = StoredOrder("patch-1", "team-1", "former", "patch", "completed", "host", {}, "user-1", 0, 0, 0)
+            agent_store.add(tx, Agent(name, "team-1", "pve1", "", "", "", "", "", "linux", [], "active", EPOCH))
+        order = StoredOrder(
+            "patch-1", "team-1", "former", "patch", "completed", "host", {}, "user-1", EPOCH, EPOCH, EPOCH
+        )
         order_store.add(tx, order)
-        told = {"installed": "1", "candidate": "2", "operation_id": order.id, "seen_at": 0, "team_id": "team-1"}
+        told = {"installed": "1", "candidate": "2", "operation_id": order.id, "seen_at": EPOCH, "team_id": "team-1"}
         tx.connection.execute(packages.insert().values(agent_id="heir", target="host", name="tzdata", **told))
         team_content_store.move(tx, ["heir"], None, "team-1", team_store.DEFAULT)
         team_content_store.drop(tx, "team-1")

@@ -9,7 +9,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.errors import BadRequest
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import EPOCH, from_micros
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ def enrolled(database: Database, now: datetime) -> Database:
                 "linux",
                 [],
                 "active",
-                micros(now),
+                now,
             )
             agent_store.add(tx, Agent(*row))
 
@@ -38,10 +38,14 @@ def enrolled(database: Database, now: datetime) -> Database:
 
 async def test_several_are_heard_of_in_one_commit(enrolled: Database) -> None:
     await enrolled.append_all(
-        (agent_store.SEEN, {"agent": "agent-1", "seen": 7}), (agent_store.SEEN, {"agent": "agent-2", "seen": 8})
+        (agent_store.SEEN, {"agent": "agent-1", "seen": from_micros(7)}),
+        (agent_store.SEEN, {"agent": "agent-2", "seen": from_micros(8)}),
     )
     found = enrolled.read_now(lambda tx: agent_store.get_many(tx, ["agent-1", "agent-2", "agent-3"]))
-    assert {name: agent.last_seen for name, agent in found.items()} == {"agent-1": 7, "agent-2": 8}
+    assert {name: agent.last_seen for name, agent in found.items()} == {
+        "agent-1": from_micros(7),
+        "agent-2": from_micros(8),
+    }
 
 
 async def test_agents_of_one_host_are_asked_for_by_its_name(enrolled: Database) -> None:
@@ -69,6 +73,6 @@ async def test_an_id_that_cannot_be_stored_is_not_our_fault(enrolled: Database) 
 
 async def test_the_writer_outlives_a_value_that_cannot_be_bound(enrolled: Database) -> None:
     with pytest.raises((OverflowError, BadRequest)):
-        await enrolled.append(agent_store.SEEN, {"agent": "agent-1", "seen": 2**70})
-    await enrolled.append(agent_store.SEEN, {"agent": "agent-1", "seen": 9})
-    assert enrolled.read_now(lambda tx: agent_store.get_many(tx, ["agent-1"]))["agent-1"].last_seen == 9
+        await enrolled.append(agent_store.SEEN, {"agent": 2**70, "seen": EPOCH})
+    await enrolled.append(agent_store.SEEN, {"agent": "agent-1", "seen": from_micros(9)})
+    assert enrolled.read_now(lambda tx: agent_store.get_many(tx, ["agent-1"]))["agent-1"].last_seen == from_micros(9)

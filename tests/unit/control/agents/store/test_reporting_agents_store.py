@@ -9,12 +9,10 @@ from nanny_ops.control.agents.store import agent_store, reporting_agents_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND
 from nanny_ops.protocol.enrollment import OFFLINE_AFTER
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import TEAM
-
-SECOND = 1_000_000
 
 
 @pytest.mark.parametrize(
@@ -33,7 +31,7 @@ def test_whose_word_counts(
     database: Database, now: datetime, agent: dict[str, Any], node: str, until: int, mute: bool
 ) -> None:
     batch_site.build(database, now)
-    at = micros(now)
+    at = now
     values = {name: at + value * SECOND if name == "last_seen" else value for name, value in agent.items()}
 
     def write(tx: Tx) -> set[str]:

@@ -1,7 +1,6 @@
 from datetime import timedelta
 
 from nanny_ops.control.events import fleet_events
-from nanny_ops.protocol.clock import micros
 from tests.unit.control.assistant.site import TEAM, Site
 
 
@@ -24,7 +23,7 @@ def test_failed_tasks_belong_to_a_guest_and_a_period(known: Site) -> None:
 def test_events_belong_to_a_guest(site: Site) -> None:
     moved = fleet_events.Change("guest.migrated", "lxc/101", detail={"from": "pve2", "to": "pve1"})
     place = fleet_events.Place(TEAM, site.scope, site.scope, "alpha")
-    site.database.write_now(lambda tx: fleet_events.emit(tx, place, [moved], micros(site.now)))
+    site.database.write_now(lambda tx: fleet_events.emit(tx, place, [moved], site.now))
     assert [row["detail"] for row in site.call("recent_events", targets=["web1"]).rows] == ["from pve2, to pve1"]
     assert site.call("recent_events", tags=["dev"]).rows == []
 

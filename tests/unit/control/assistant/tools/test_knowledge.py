@@ -1,12 +1,11 @@
 import pytest
 
-from nanny_ops.protocol.clock import micros
 from tests.unit.control.assistant.site import Site
 
 
 async def test_runbooks_and_incidents_are_found(site: Site) -> None:
     diagnosis = {"root_cause": "The zeppelin queue was full.", "resolution_plan": "Drain it.", "confidence": "High"}
-    ended = {"result": {"diagnosis": diagnosis, "resolution": "Drain it."}, "finished_at": micros(site.now)}
+    ended = {"result": {"diagnosis": diagnosis, "resolution": "Drain it."}, "finished_at": site.now}
     request = {"issue": "The zeppelin is late", "priority": "low"}
     site.database.write_now(lambda tx: site.order(tx, "inv-1", "web1", kind="investigation", request=request, **ended))
     assert "lvextend" in await site.answer("How do I fix a full thin pool?")

@@ -5,6 +5,7 @@ from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.protocol.clock import from_micros
 from tests.unit.control.assistant.site import Site
 
 
@@ -31,7 +32,19 @@ def test_a_duplicate_needs_attention(known: Site) -> None:
 
 def test_a_halted_maintenance_needs_attention(known: Site) -> None:
     progress = {"state": "halted", "nodes": [{"name": "pve1", "agent_id": "pve1"}]}
-    halted = StoredOrder("maintenance-1", TEAM, "", "maintenance", "running", "fleet", {}, "user-1", 1, 1, NEVER)
+    halted = StoredOrder(
+        "maintenance-1",
+        TEAM,
+        "",
+        "maintenance",
+        "running",
+        "fleet",
+        {},
+        "user-1",
+        from_micros(1),
+        from_micros(1),
+        NEVER,
+    )
     halted = replace(halted, result=progress, reason="Guest 104 did not start.")
     known.database.write_now(lambda tx: order_store.add(tx, halted))
     for selection in ([], ["pve1"], ["web1"]):

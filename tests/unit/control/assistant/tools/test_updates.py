@@ -2,6 +2,7 @@ from datetime import timedelta
 
 from nanny_ops.control.db.tables.core import packages
 from nanny_ops.control.patching.store import hold_store
+from nanny_ops.protocol.clock import EPOCH
 from tests.unit.control.assistant.site import TEAM, Site
 
 
@@ -44,7 +45,9 @@ def test_software_that_no_dry_run_knows_gets_no_all_clear(known: Site) -> None:
 
 def test_a_held_package_names_its_targets(site: Site) -> None:
     assert site.call("held_packages").rows == []
-    held = hold_store.HeldPackage("one", TEAM, "group", "service-web", "nginx", "Breaks the shop", site.person.id, 0)
+    held = hold_store.HeldPackage(
+        "one", TEAM, "group", "service-web", "nginx", "Breaks the shop", site.person.id, EPOCH
+    )
     site.database.write_now(lambda tx: hold_store.add(tx, held))
     [row] = site.call("held_packages").rows
     assert (row["package"], row["on"], row["reason"]) == ("nginx", "web1, web2", "Breaks the shop")

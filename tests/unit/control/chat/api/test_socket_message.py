@@ -12,6 +12,7 @@ from nanny_ops.control.chat.api.socket_frame import of_event
 from nanny_ops.control.chat.api.socket_message import QUEUE, Inbox, parse
 from nanny_ops.control.support.limit import Limits
 from nanny_ops.errors import MessageInvalid
+from nanny_ops.protocol.clock import EPOCH
 
 
 @pytest.mark.parametrize(
@@ -54,6 +55,6 @@ def test_a_stop_overtakes_waiting_messages_and_the_queue_is_bounded(monkeypatch:
 
 def test_only_the_last_frame_of_an_event_has_its_position() -> None:
     event = SimpleNamespace(
-        seq=7, type="run.failed", data={"error": {"code": "X", "message": "y"}}, at=0, run_id="r", thread_id="t"
+        seq=7, type="run.failed", data={"error": {"code": "X", "message": "y"}}, at=EPOCH, run_id="r", thread_id="t"
     )
     assert [json.loads(text).get("seq") for text in of_event(event)] == [None, 7]

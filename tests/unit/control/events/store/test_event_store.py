@@ -9,7 +9,6 @@ import pytest
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.protocol.clock import micros
 from tests.unit.control.cost import cost_of
 from tests.unit.control.orders.test_lifecycle import order
 
@@ -23,7 +22,7 @@ def log(database: Database, subject: str, number: int, now: datetime) -> Any:
             subject=subject,
             kind="create",
             payload={"n": number},
-            at=micros(now),
+            at=now,
         )
     )
 
@@ -44,9 +43,7 @@ async def test_the_order_of_commits_is_the_order_of_seq(database: Database, now:
 async def test_an_order_has_events_of_its_own_until_it_is_dropped(database: Database, now: datetime) -> None:
     one, two = order(now, "patch-1"), order(now, "patch-2")
     for number, about in enumerate((one, two, one)):
-        await database.write(
-            lambda tx, n=number, about=about: event_store.emit(tx, about, "step", {"n": n}, micros(now))
-        )
+        await database.write(lambda tx, n=number, about=about: event_store.emit(tx, about, "step", {"n": n}, now))
     found = await database.read(lambda tx: event_store.of_order(tx, one.id, 0, 100))
     assert [event.data["n"] for event in found] == [0, 2]
     assert await database.read(lambda tx: event_store.of_order(tx, one.id, found[0].seq, 100)) == found[1:]
@@ -60,15 +57,13 @@ async def test_an_output_is_logged_by_ranges_that_neither_overlap_nor_leave_a_ga
 ) -> None:
     about = order(now)
     for size in (10, 10, 25, event_store.PIECE + 30):
-        await database.write(lambda tx, size=size: event_store.emit_output(tx, about, "stdout", size, micros(now)))
+        await database.write(lambda tx, size=size: event_store.emit_output(tx, about, "stdout", size, now))
     found = await database.read(lambda tx: event_store.of_order(tx, about.id, 0, 100))
     assert [(event.data["offset"], event.data["size"]) for event in found] == [
         (0, 10), (10, 15), (25, event_store.PIECE), (event_store.PIECE + 25, 5),
     ]  # fmt: skip
-    await database.write(
-        lambda tx: event_store.emit(tx, about, "stdout", {"offset": 90_000, "size": None}, micros(now))
-    )
-    await database.write(lambda tx: event_store.emit_output(tx, about, "stdout", 90_009, micros(now), earlier=90_005))
+    await database.write(lambda tx: event_store.emit(tx, about, "stdout", {"offset": 90_000, "size": None}, now))
+    await database.write(lambda tx: event_store.emit_output(tx, about, "stdout", 90_009, now, earlier=90_005))
     last = await database.read(lambda tx: event_store.of_order(tx, about.id, found[-1].seq, 100))
     assert [event.data for event in last] == [{"offset": 90_000, "size": 5}, {"offset": 90_005, "size": 4}]
 
@@ -83,7 +78,7 @@ def test_a_few_events_are_found_without_reading_the_others(
             record = {"object": f"lxc/{number}"}
             kind = "guest.renamed" if number == 7 else "guest.started"
             row = {"team_id": team_store.DEFAULT, "topic": "fleet", "subject": "fleet:t", "kind": kind}
-            event_store.log(tx, **row, payload={"record": record}, at=micros(now))
+            event_store.log(tx, **row, payload={"record": record}, at=now)
 
     database.write_now(fill)
     found, total = database.read_now(lambda tx: event_store.page(tx, ["fleet:t"], 50, 0, **wanted))

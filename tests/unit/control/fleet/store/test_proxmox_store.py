@@ -8,12 +8,11 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Cluster, Guest, GuestFilter
-from nanny_ops.protocol.clock import micros
 
 
 @pytest.fixture
 def filled(database: Database, now: datetime) -> Database:
-    at = micros(now)
+    at = now
     lab = Cluster("cluster-1", team_store.DEFAULT, "lab-1", "lab", 1, 1, 1, {}, "agent-1", at, at)
     rows = [
         ("a", "agent-1", None, 100, "lxc", "web_1", "pve1", "running", "prod;web", None),

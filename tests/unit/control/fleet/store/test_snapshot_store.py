@@ -9,13 +9,13 @@ from sqlalchemy.exc import IntegrityError
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Filter, Snapshot
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import from_micros
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import TEAM
 
 ROW = Snapshot(
     id="s1", team_id=TEAM, scope="c1", target="lxc:100", vmid=100, kind="snapshot", name="nanny-1", agent_id="a1",
-    state="kept", state_at=5, created_at=5, expires_at=9,
+    state="kept", state_at=from_micros(5), created_at=from_micros(5), expires_at=from_micros(9),
 )  # fmt: skip
 
 
@@ -29,10 +29,8 @@ def test_rows_are_found_by_team_name_and_expiry(database: Database, now: datetim
         assert database.read_now(lambda tx: snapshot_store.find(tx, "s1", ["team-9"])) is None
         assert database.read_now(lambda tx: snapshot_store.page(tx, ["team-9"], Filter(), 9, 0)) == ([], 0)
         assert database.read_now(lambda tx: snapshot_store.named(tx, "c1", 100, "snapshot", "nanny-2")) == strange
-        assert database.read_now(lambda tx: snapshot_store.expired(tx, 9, 10)) == [ROW]
-        assert database.read_now(lambda tx: snapshot_store.expired(tx, 8, 10)) == []
-        assert (
-            len(database.read_now(lambda tx: snapshot_store.page(tx, [TEAM], Filter(before=micros(now)), 9, 0))[0]) == 3
-        )
+        assert database.read_now(lambda tx: snapshot_store.expired(tx, from_micros(9), 10)) == [ROW]
+        assert database.read_now(lambda tx: snapshot_store.expired(tx, from_micros(8), 10)) == []
+        assert len(database.read_now(lambda tx: snapshot_store.page(tx, [TEAM], Filter(before=now), 9, 0))[0]) == 3
     with pytest.raises(IntegrityError):
         database.write_now(lambda tx: snapshot_store.put(tx, replace(ROW, id="s4"), known=False))

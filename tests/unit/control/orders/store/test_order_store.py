@@ -16,7 +16,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.clock import micros
+from nanny_ops.protocol.clock import SECOND
 from nanny_ops.protocol.enrollment import DeviceAuthStart
 from nanny_ops.protocol.operation import Status
 
@@ -37,7 +37,17 @@ def placed(tx: Tx, at: int) -> None:
     lifecycle.create(
         tx,
         order_store.StoredOrder(
-            "patch-1", team_store.DEFAULT, "agent-1", "patch", "running", "host", asked, "user-1", at, at, at + 10**9
+            "patch-1",
+            team_store.DEFAULT,
+            "agent-1",
+            "patch",
+            "running",
+            "host",
+            asked,
+            "user-1",
+            at,
+            at,
+            at + 1000 * SECOND,
         ),
     )
 
@@ -59,7 +69,7 @@ async def both(first: Database, second: Database, step: Callable[[Tx, Callable[[
 async def test_a_cancel_and_a_result_at_once_do_not_both_end_an_order(
     database: Database, other: Database, now: datetime
 ) -> None:
-    await database.write(lambda tx: placed(tx, micros(now)))
+    await database.write(lambda tx: placed(tx, now))
 
     def end(tx: Tx, pause: Callable[[], None]) -> Any:
         found = order_store.of_agent(tx, "patch-1", "agent-1")
@@ -72,10 +82,10 @@ async def test_a_cancel_and_a_result_at_once_do_not_both_end_an_order(
 
 
 async def test_two_sweeps_at_once_expire_an_order_once(database: Database, other: Database, now: datetime) -> None:
-    await database.write(lambda tx: placed(tx, micros(now) - 10**10))
+    await database.write(lambda tx: placed(tx, now - 10_000 * SECOND))
 
     def sweep(tx: Tx, pause: Callable[[], None]) -> int:
-        found = order_store.overdue(tx, micros(now), 10)
+        found = order_store.overdue(tx, now, 10)
         pause()
         return len([lifecycle.move(tx, each, Status.EXPIRED, now) for each in found])
 
@@ -124,7 +134,7 @@ async def test_orders_that_wait_for_each_other_are_tried_again(
 
 
 async def test_the_beginning_of_an_id_finds_it(database: Database, now: datetime) -> None:
-    await database.write(lambda tx: placed(tx, micros(now)))
+    await database.write(lambda tx: placed(tx, now))
 
     def found(typed: str) -> tuple[list[str], int]:
         rows, total = database.read_now(lambda tx: order_store.page(tx, "patch", [team_store.DEFAULT], 10, 0, id=typed))

@@ -7,12 +7,11 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch import PackageChange
 
 
 def test_a_list_keeps_its_order_and_its_doubles(database: Database, now: datetime) -> None:
-    at = micros(now)
+    at = now
     agent = agent_store.Agent("agent-1", team_store.DEFAULT, "pve1", "", "", "", "", "", "", [], "active", at)
     operation = order_store.StoredOrder(
         "patch-1", team_store.DEFAULT, agent.id, "patch", "completed", "host", {}, "user-1", at, at, at

@@ -6,13 +6,27 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import prune_store
+from nanny_ops.protocol.clock import from_micros
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import TEAM
 
 
 def test_open_ones_are_found_by_their_guest(database: Database, now: datetime) -> None:
     batch_site.build(database, now)
-    one = StoredOrder("prune-1", TEAM, "a1", "prune", "pending", "lxc:100", {}, "u", 1, 1, 9, vmid=100)
+    one = StoredOrder(
+        "prune-1",
+        TEAM,
+        "a1",
+        "prune",
+        "pending",
+        "lxc:100",
+        {},
+        "u",
+        from_micros(1),
+        from_micros(1),
+        from_micros(9),
+        vmid=100,
+    )
     database.write_now(lambda tx: order_store.add(tx, one))
     assert [found.id for found in database.read_now(lambda tx: prune_store.open_on(tx, "c1", "lxc:100"))] == ["prune-1"]
     assert database.read_now(lambda tx: prune_store.open_on(tx, "c1", "lxc:101")) == []

@@ -1,14 +1,13 @@
 """Finding the patches that ran without their protection."""
 
 from nanny_ops.control.patching.store import unprotected_store
-from nanny_ops.protocol.clock import micros
 from nanny_ops.protocol.patch_report import Protection
 from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
 
 
 def test_by_parent_team_and_time(sim: SimulatedFleet) -> None:
     sim.machines["db"].protection = Protection(why_not="No space.")
-    key, began = sim.start(policy={"mode": "apply", "protect": "prefer-snapshot"}), micros(sim.now)
+    key, began = sim.start(policy={"mode": "apply", "protect": "prefer-snapshot"}), sim.now
     sim.run()
     found = sim.database.read_now(lambda tx: unprotected_store.of_parents(tx, [key, "other"]))
     assert ([order.request["name"] for order in found[key]], found["other"]) == (["db"], [])
@@ -16,4 +15,4 @@ def test_by_parent_team_and_time(sim: SimulatedFleet) -> None:
     def recent(team: str, since: int) -> int:
         return len(sim.database.read_now(lambda tx: unprotected_store.recent(tx, [team], since, 5)))
 
-    assert (recent(TEAM, began), recent("other", began), recent(TEAM, micros(sim.now))) == (1, 0, 0)
+    assert (recent(TEAM, began), recent("other", began), recent(TEAM, sim.now)) == (1, 0, 0)

@@ -17,6 +17,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.kind import KIND
 from nanny_ops.control.playbooks.store import playbook_run_store
+from nanny_ops.protocol.clock import EPOCH
 from release.archive import unpack
 from tests.unit.control.conftest import emptied
 from tests.unit.control.orders.store.test_order_events import RECORDED, THEN
@@ -58,7 +59,7 @@ def test_released_runs_read_as_before_and_continue(released: Database) -> None:
     schema.upgrade(released)
     ended = released.read_now(lambda tx: order_store.get_many(tx, [ANSWER["id"]]))[ANSWER["id"]]
     assert asdict(KIND.to_response(ended)) == {**ANSWER, "excluded": {}}
-    assert released.read_now(lambda tx: playbook_run_store.successful(tx, ended.team_id, "greet", 0)) == [ended]
+    assert released.read_now(lambda tx: playbook_run_store.successful(tx, ended.team_id, "greet", EPOCH)) == [ended]
     [running] = released.read_now(lambda tx: playbook_run_store.open_of(tx, "home-2"))
     spec, progress = playbook_run.spec_of(running), playbook_run.progress_of(running)
     assert (spec.changes, spec.new_hosts, spec.host_keys) == (True, {"pve9": "192.0.2.9"}, ["a key"])
