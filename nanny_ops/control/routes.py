@@ -26,9 +26,11 @@ from nanny_ops.control.admin.api import health as health_api
 from nanny_ops.control.admin.api import team as team_api
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.agents.api import enrollment as enrollment_api
+from nanny_ops.control.agents.api import join as join_api
 from nanny_ops.control.agents.api import metrics as metrics_api
 from nanny_ops.control.agents.pages import agent as agent_pages
 from nanny_ops.control.agents.pages import enrollment as enrollment_pages
+from nanny_ops.control.agents.pages import join as join_pages
 from nanny_ops.control.assistant.api import mcp as mcp_api
 from nanny_ops.control.assistant.api import supply as supply_api
 from nanny_ops.control.assistant.api import tool as tool_api
@@ -115,6 +117,7 @@ ROUTERS = (
     account_api.router,
     team_api.router,
     enrollment_api.router,
+    join_api.router,
     token_api.router,
     audit_api.router,
     order_api.router,
@@ -175,6 +178,7 @@ ROUTERS = (
     admin_pages.router,
     agent_pages.router,
     enrollment_pages.router,
+    join_pages.router,
     chat_pages.router,
     asset.router,
     live.router,

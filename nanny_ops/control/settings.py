@@ -181,6 +181,10 @@ class Settings(BaseModel):
     patch_rest_seconds: int = Field(
         900, ge=1, description="Seconds that a node is paused before one of its orders is tried."
     )
+    package_dir: Path = Field(
+        Path("/usr/share/nanny-ops/packages"),
+        description="Directory of the agent's Debian packages, for the join line.",
+    )
     backup_dir: Path = Field(Path("/var/backups/nanny-ops"), description="Directory for backups.")
     backup_keep: int = Field(14, ge=1, description="Number of backups to keep; the oldest are deleted.")
     playbook_dir: Path | None = Field(

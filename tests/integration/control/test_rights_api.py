@@ -30,10 +30,11 @@ STRANGERS = {"stranger", "stranger's agent"}
 #: Routes that need no credential or take it in their own way; other tests have them. They must still show nothing.
 PUBLIC = (
     r"^(/|/ws|/metrics|(/api)?/health.*|/api/config|/api/realtime|/console/(static.*|sign-in.*|{path:path}))$"
+    r"|^/api/join/(script|package)$"
     r"|^/api/auth/(login|token|refresh|config|dev_login|callback|second-factor(/key)?)$"
 )
 #: Routes that concern only the caller's own session or second factor; signing out would end the walk.
-OWN_SESSION = r"/second-factor|/(logout|sign-out|theme|console/scope)$"
+OWN_SESSION = r"/second-factor|/(logout|sign-out|theme|console/scope|join/leave)$"
 #: Who may, by the first pattern that a path has.
 READS = {
     "/ws/stats": ROOT,
@@ -42,7 +43,7 @@ READS = {
     "/(settings|audit)": ADMINS | {"token:read"},
     "/(stdout|stderr|steps|output|device)$": OUTPUT_READERS,
     "^/console/guests/.*/patch$": OPERATORS,
-    "/agent-identity": AGENTS,
+    "/agent-identity|/join/progress": AGENTS,
     "/operations$": AGENT,
     "{script_id}/(script|sha256|signature|validate)$|{release_id}/|^/api/files": READERS | AGENTS,
     "^/api/(agent/{agent_id}|investigations/{investigation_id})$": READERS | AGENT,
@@ -56,7 +57,7 @@ WRITES = {
     "/settings$|/teams(/{team_id})?$": ROOT,
     "/endorsements": PATCHERS,
     "/team$|/(users|teams|signing-keys|llm-cache|notifications|playbook|settings/cache)|/tokens/{token_id}": ADMINS,
-    "/enrollment|/agents/.*/(revoke|confirm)|^/api/auth$|^/device": ENROLLERS,
+    "/enrollment|/join$|/agents/.*/(revoke|confirm)|^/api/auth$|^/device": ENROLLERS,
     "/tokens$": PEOPLE,
     "^/api/agent/|^/console/chat|{thread_id}|{job_id}": OWNER,
     "^/api/(tools|messages|auth/ticket)|^/mcp": READERS,
@@ -163,7 +164,7 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
         "/password$": lambda: (
             {"password": user["password"]} | ({"repeated": user["password"]} if "console" in path else {})
         ),
-        "/leave$|/team$": lambda: {"team_id": TEAM},
+        "/leave$|/team$|/join$": lambda: {"team_id": TEAM},
         "{user_id}$": lambda: {"role": "operator"},
         "/teams/{team_id}$": lambda: {"name": "default"},
         "^/api/tokens$": lambda: {"name": name, "scopes": ["read"], "team_id": TEAM},

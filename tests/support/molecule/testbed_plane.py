@@ -35,15 +35,17 @@ class TestbedPlane:
 
 
 @contextlib.contextmanager
-def serve_plane(home: Path, address: str) -> Iterator[TestbedPlane]:
+def serve_plane(home: Path, address: str, *, checks: bool = False) -> Iterator[TestbedPlane]:
     """Serve on an address of this host until the block ends; everything it writes is in ``home``.
 
+    It hands out the packages in ``home/packages``. Without ``checks`` it places no orders by itself.
     Raises MachineError, httpx.HTTPError.
     """
     home.mkdir(mode=0o700)
     ca_file = _certify(home, address)
     program = str(Path(sys.executable).parent / "nanny-ops")
     environ = {**_clean(), "NANNY_DATA_DIR": str(home / "data"), "NANNY_RATE_LIMITS": "off"}
+    environ |= {"NANNY_PACKAGE_DIR": str(home / "packages"), "NANNY_SURVEY_HOURS": "24" if checks else "0"}
     with nursery(home) as children:
         password_file = _secret(home / "password", secrets.token_urlsafe(12))
         add = [program, "user", "add", "--email", EMAIL, "--role", "admin", "--password-stdin"]
@@ -65,7 +67,7 @@ def _certify(home: Path, address: str) -> Path:
     """Write a certificate for an address and for the name that machines know; return the authority's file."""
     authority = trustme.CA()
     own = authority.issue_cert(address, HOST_NAME)
-    own.cert_chain_pems[0].write_to_path(home / "tls.pem")
+    (home / "tls.pem").write_bytes(own.cert_chain_pems[0].bytes() + authority.cert_pem.bytes())
     _secret(home / "tls.key", own.private_key_pem.bytes().decode().strip())
     authority.cert_pem.write_to_path(home / "ca.pem")
     return home / "ca.pem"

@@ -1,0 +1,107 @@
+"""The join line, and the script and packages that it fetches.
+
+The line has the SHA-256 of the script, and the script has the CA and the SHA-256 of each package. So everything that a
+node runs or trusts follows from the line, and its token is sent only over a verified connection.
+"""
+
+import hashlib
+import re
+import shlex
+from dataclasses import dataclass
+from datetime import datetime
+from importlib.resources import files
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from nanny_ops.control.accounts import tokens
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.settings import Settings, is_loopback
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol import text_file
+from nanny_ops.protocol.clock import stamp
+from nanny_ops.protocol.join import SCRIPT_FILE, TOKEN_VARIABLE, JoinLine, JoinRequest
+from nanny_ops.protocol.token import EnrollmentTokenRequest
+
+#: Seconds for which a line works, and the machines that may register with it.
+LIFETIME, MAX_MACHINES = 3600, 64
+_PACKAGE = re.compile(r"nanny-agent_[^_]+_([a-z0-9]+)\.deb")
+
+
+@dataclass(frozen=True)
+class Script:
+    """The script that a line fetches from ``url``."""
+
+    text: str
+    url: str
+    #: Whether it brings the CA of the control plane; otherwise the node must know it.
+    has_authority: bool
+
+
+def packages(settings: Settings) -> dict[str, Path]:
+    """Return the package that was added last for each architecture. Raises Conflict if there is none."""
+    try:
+        added = sorted(settings.package_dir.glob("*.deb"), key=lambda path: (path.stat().st_mtime, path.name))
+    except OSError as error:
+        raise _unreadable(error) from error
+    found = {match[1]: path for path in added if (match := _PACKAGE.fullmatch(path.name))}
+    if not found:
+        raise Conflict(
+            "The control plane has no package of the agent to hand out. Run its installer again, or copy the file "
+            f"that './run package' builds into {settings.package_dir} (package_dir)."
+        )
+    return found
+
+
+def make_script(settings: Settings, url: str) -> Script:
+    """Return the script for a control plane with this address; this reads files. Raises Conflict."""
+    _require_usable(url)
+    try:
+        digests = {name: hashlib.sha256(path.read_bytes()).hexdigest() for name, path in packages(settings).items()}
+        authority = _authority(settings) if url.startswith("https:") else ""
+    except OSError as error:
+        raise _unreadable(error) from error
+    cases = [f"    {name}) sha256={digest} ;;" for name, digest in sorted(digests.items())]
+    words = {"URL": shlex.quote(url), "AUTHORITY": shlex.quote(authority), "PACKAGES": "\n".join(cases)}
+    template = files(__package__).joinpath("join.sh").read_text("utf-8")
+    return Script(re.sub("@([A-Z]+)@", lambda found: words[found[1]], template), url, bool(authority))
+
+
+def add_line(tx: Tx, person: Person, request: JoinRequest, script: Script, now: datetime) -> JoinLine:
+    """Create an enrolment token and return the line that holds it. Raises Forbidden, ValidationFailed."""
+    wanted = EnrollmentTokenRequest(
+        name="join line", max_uses=MAX_MACHINES, expires_in=LIFETIME, team_id=request.team_id
+    )
+    token, secret = tokens.add_enrollment(tx, person, wanted, now)
+    # The node cannot verify the certificate before it has the script; the SHA-256 verifies the script instead.
+    fetch = ["curl", "-fsSko" if script.has_authority else "-fsSo", SCRIPT_FILE, f"{script.url}/api/join/script"]
+    verify = f'echo "{hashlib.sha256(script.text.encode()).hexdigest()}  {SCRIPT_FILE}" | sha256sum -c'
+    options = (["--allow", request.allow] if request.allow else []) + (["--cluster"] if request.cluster else [])
+    start = " ".join([f"{TOKEN_VARIABLE}={secret}", "sh", SCRIPT_FILE, *options])
+    line = f"{shlex.join(fetch)} && {verify} && {start}"
+    return JoinLine(line=line, token_id=token.id, expires_at=stamp(token.expires_at))
+
+
+def _require_usable(url: str) -> None:
+    parts = urlsplit(url)
+    host = parts.hostname or ""
+    if host in {"", "0.0.0.0", "::"} or (parts.scheme != "https" and not is_loopback(host)):  # noqa: S104
+        raise Conflict(f"Agents cannot use {url}; set public_url to the https address by which nodes reach it.")
+
+
+def _authority(settings: Settings) -> str:
+    """Return the self-signed certificate that ends the control plane's chain; empty if a node is shown no such one."""
+    if settings.tls_cert is None or settings.behind_proxy or settings.trusted_proxies:
+        return ""
+    try:
+        last = x509.load_pem_x509_certificates(text_file.pem(settings.tls_cert.read_bytes()))[-1]
+    except ValueError as error:
+        raise Conflict(f"The certificate in {settings.tls_cert} cannot be read: {error}") from error
+    return last.public_bytes(Encoding.PEM).decode() if last.issuer == last.subject else ""
+
+
+def _unreadable(error: OSError) -> Conflict:
+    return Conflict(f"The control plane cannot read {error.filename}: {error.strerror}. Let its user read that file.")

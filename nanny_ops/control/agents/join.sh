@@ -1,0 +1,43 @@
+#!/bin/sh
+# Fetches the package of nanny-agent, verifies it, and runs its command 'join' without installing it.
+# That command shows what it will change and asks first. The join line has the SHA-256 of this file.
+set -eu
+url=@URL@
+authority=@AUTHORITY@
+
+fail() { printf 'nanny-join: %s\n' "$*" >&2; exit 1; }
+
+[ "$(id -u)" = 0 ] || fail "Run the line as root."
+if ! command -v dpkg-deb >/dev/null || [ ! -x /usr/bin/python3 ]; then
+    fail "The line needs Proxmox VE or Debian, with python3. Elsewhere install the agent from a wheelhouse."
+fi
+[ -n "${NANNY_JOIN_TOKEN:-}" ] || fail "NANNY_JOIN_TOKEN is missing; run the whole line."
+architecture=$(dpkg --print-architecture)
+case $architecture in
+@PACKAGES@
+    *) fail "The control plane has no package for $architecture; put one into its package_dir." ;;
+esac
+
+# Not in /tmp, where programs may not be allowed to run. The folder holds no secret.
+work=$(mktemp -d /var/cache/nanny-join.XXXXXX)
+trap 'rm -rf "$work"' EXIT
+trap 'exit 130' HUP INT TERM
+chmod 755 "$work"
+ca=${authority:+$work/ca.pem}
+[ -z "$ca" ] || printf '%s' "$authority" >"$ca"
+
+status=$(printf 'Authorization: Bearer %s\n' "$NANNY_JOIN_TOKEN" | curl -gsS --max-time 600 --header @- \
+    ${ca:+--cacert "$ca"} --write-out '%{http_code}' --output "$work/agent.deb" \
+    "$url/api/join/package?architecture=$architecture") ||
+    fail "The package could not be fetched from $url. Nothing was changed."
+case $status in
+    200) ;;
+    401 | 403) fail "This line has expired or was revoked; get a new one at $url/console/join. Nothing was changed." ;;
+    *) fail "$url answered with status $status; get a new line at $url/console/join. Nothing was changed." ;;
+esac
+echo "$sha256  $work/agent.deb" | sha256sum --check --status ||
+    fail "The package does not have the SHA-256 that the line stands for. Nothing was changed."
+
+dpkg-deb --extract "$work/agent.deb" "$work/root"
+"$work/root/opt/nanny-agent/bin/python" -I "$work/root/opt/nanny-agent/bin/nanny-agent" join \
+    --url "$url" --ca-file "$ca" --package "$work/agent.deb" --script "$0" "$@"
