@@ -68,7 +68,7 @@ def containing(tx: Tx, keys: Collection[str], text: str) -> Iterator[tuple[str, 
     ordered, wanted = sorted(keys), text.encode()
     for start in range(0, len(ordered), CHUNK):
         chosen = package_sets.c.id.in_(ordered[start : start + CHUNK])
-        for key, body in tx.tuples(select(package_sets.c.id, package_sets.c.body).where(chosen)):
+        for key, body in tx.connection.execute(select(package_sets.c.id, package_sets.c.body).where(chosen)):
             yield key, list(_rows_with(zlib.decompress(body) + b"\n", wanted))
 
 
