@@ -31,7 +31,7 @@ def changed(text: str, changes: Mapping[str, str | int]) -> str:
         before, after = (result[: old.start()], result[old.end() :]) if old else (result.rstrip("\n") + "\n", "\n")
         result = before + line + after
     try:
-        fits = tomllib.loads(result) == parse(text) | changes
+        fits = tomllib.loads(result) == parse(text) | dict(changes)
     except tomllib.TOMLDecodeError:
         fits = False
     if not fits:
