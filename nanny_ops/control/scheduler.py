@@ -63,7 +63,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     first = now() + timedelta(seconds=1)
     scheduler.add_job(_guarded(lambda: _expire(ticker)), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
     scheduler.add_job(_guarded(lambda: _retain(ticker)), "interval", seconds=RETENTION_INTERVAL, next_run_time=first)
-    sweeps += (partial(_investigate_patches, ticker),)
+    sweeps += (partial(_investigate_patches, ticker), partial(_schedule_scans, ticker, of_new=True))
     sweeps += (partial(schedule_tick.advance_schedules, ticker.database, ticker.clock),)
     if not ticker.database.sqlite:  # another control plane may have changed them
         sweeps += (partial(runtime_setting.refresh, ticker.database, ticker.settings),)
@@ -138,10 +138,12 @@ async def _refresh_calendars(ticker: Ticker) -> None:
     await schedule_tick.refresh_calendars(ticker.database, ticker.clock)
 
 
-async def _schedule_scans(ticker: Ticker) -> None:
+async def _schedule_scans(ticker: Ticker, *, of_new: bool = False) -> None:
     if ticker.settings.survey_hours:
         interval = timedelta(hours=ticker.settings.survey_hours)
-        due = await ticker.database.read(lambda tx: scheduled_scan.find_due(tx, interval, ticker.clock()))
+        due = await ticker.database.read(
+            lambda tx: scheduled_scan.find_due(tx, interval, ticker.clock(), of_new=of_new)
+        )
         if due:
             await ticker.database.write(lambda tx: scheduled_scan.place(tx, due, ticker.clock()))
 

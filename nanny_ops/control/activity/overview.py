@@ -1,6 +1,6 @@
 """What needs attention in a fleet, apart from the updates of guests, and recent activity."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -12,7 +12,7 @@ from nanny_ops.control.activity.store import STOPPED
 from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import fleet, patch_status
+from nanny_ops.control.fleet import agent_problem, fleet, patch_status
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
@@ -62,8 +62,6 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     active = [
         agent for agent in agent_store.page(tx, person.teams, patch_status.MAX_ROWS, 0)[0] if agent.status != "revoked"
     ]
-    doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
-    resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
     failures, count = activity_store.standing_failures(tx, order_history.visible(person), now - FAILURES_FOR, MAX_SHOWN)
     last_day = order_history.visible(person, since=now - timedelta(days=1))
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
@@ -75,10 +73,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
         full_storages=fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(full=True), now).items,
         failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
-        agents=[
-            agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id))
-            for row in active
-        ],
+        agents=_shown(tx, active, settings, now),
         hosts=patch_status.assess(tx, active, (), (), now),
         rollouts=[row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]],
         maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
@@ -90,3 +85,16 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         unprotected=order_history.with_names(tx, bare),
         policy_warnings=policy_store.warnings(tx, person.teams),
     )
+
+
+def _shown(tx: Tx, active: list[agent_store.Agent], settings: Settings, now: datetime) -> list[Agent]:
+    doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
+    resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
+    problems = agent_problem.find(tx, active)
+    return [
+        replace(
+            agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id)),
+            problems=problems[row.id],
+        )
+        for row in active
+    ]

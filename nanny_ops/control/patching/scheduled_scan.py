@@ -24,12 +24,14 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import EPOCH, stamp
-from nanny_ops.protocol.feature import QEMU
+from nanny_ops.protocol.feature import JOIN, QEMU
 from nanny_ops.protocol.patch import PatchRequest
 
 #: The author of scheduled scans.
 SCAN_AUTHOR = "survey"
-#: Earliest and latest time of a target's first scan after its agent was enrolled.
+#: For how long an agent is new: somebody waits for its first checks, which follow each other at once.
+NEW = timedelta(hours=1)
+#: Earliest and latest time of the first check by an agent of an earlier release, whose programs expect no order yet.
 FIRST, SPREAD = timedelta(minutes=10), timedelta(hours=1)
 #: Seconds that a scan waits for its agent, and that its script may run.
 EXPIRY, TIMEOUT_SECONDS = timedelta(hours=1), 900
@@ -47,16 +49,22 @@ class Target:
     vmid: str
 
 
-def find_due(tx: Tx, interval: timedelta, now: datetime) -> list[Target]:
-    """Return the targets that are due for a scan, at most one for each agent that is not scanning."""
+def find_due(tx: Tx, interval: timedelta, now: datetime, *, of_new: bool = False) -> list[Target]:
+    """Return the targets that are due for a check, at most one for each agent that is not checking.
+
+    These are the targets of the new agents, or of all others; so the two can be looked for at the same time.
+    """
     due: dict[str, Target] = {}
+    new = {agent.id: agent.team_id for agent in agent_store.enrolled_since(tx, now - NEW) if JOIN in agent.features}
+    if of_new and not new:
+        return []
     busy = patch_status_store.busy(tx, SCAN_AUTHOR)
-    for team_id in team_store.every(tx):
+    for team_id in {new[key] for key in new.keys() - busy} if of_new else team_store.every(tx):
         known = patch_status_store.of_teams(tx, [team_id])
         scanners = agent_store.get_many(tx, {row.agent_id for row in known.values() if row.agent_id})
         for target in _targets(tx, team_id, now):
             agent_id = target.agent.id
-            if agent_id in busy or agent_id in due or len(due) >= BATCH_SIZE:
+            if (agent_id in new) != of_new or agent_id in busy or agent_id in due or len(due) >= BATCH_SIZE:
                 continue
             kept = known.get((target.scope, target.key))
             if due_at(target, None if _is_lost(kept, scanners, now) else kept, interval) <= now:
@@ -74,7 +82,7 @@ def due_at(target: Target, kept: Upkeep | None, interval: timedelta) -> datetime
     tried = EPOCH if kept is None else max(kept.looked_at or EPOCH, kept.tried_at or EPOCH)
     share = int.from_bytes(hashlib.sha256(f"{target.scope} {target.key}".encode()).digest()[:4]) / 2**32
     if tried == EPOCH:
-        return target.agent.created_at + FIRST + SPREAD * share
+        return target.agent.created_at + (timedelta() if JOIN in target.agent.features else FIRST + SPREAD * share)
     return tried + interval * (0.9 + 0.1 * share)
 
 

@@ -30,7 +30,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
                 for item in attention.list_items(fleet, guests)
             ],
             agents=len(fleet.agents),
-            healthy_agents=sum(agent.health_status == "healthy" for agent in fleet.agents),
+            healthy_agents=sum(agent.condition == "healthy" for agent in fleet.agents),
             guests=dict(guests.statuses),
             updates={state: count for state, count in guests.updates.items() if state},
             orders=fleet.last_day,

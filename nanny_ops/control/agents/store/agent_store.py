@@ -63,6 +63,11 @@ def find(tx: Tx, agent_id: str) -> Agent | None:
     return _agent(tx.connection.execute(BY_AGENT_ID, {"agent": agent_id}).first())
 
 
+def enrolled_since(tx: Tx, since: datetime) -> list[Agent]:
+    """List the agents of all teams that were enrolled after an instant."""
+    return [Agent(*row) for row in tx.connection.execute(ALL.where(agents.c.created_at > since))]
+
+
 def by_attempt(tx: Tx, attempt: str) -> Agent | None:
     """Find the agent that an attempt to enrol by token created; only for requests with that token."""
     return _agent(tx.connection.execute(ALL.where(agents.c.attempt == attempt)).first())

@@ -12,6 +12,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import scheduled_scan
+from nanny_ops.protocol.feature import JOIN
 from nanny_ops.protocol.operation import Status
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -78,6 +79,20 @@ def test_nothing_is_ordered_in_the_first_minutes_and_one_target_of_an_agent_at_a
     assert site.tick() == []
     placed = [one for _ in range(24) for one in site.tick()]
     assert sorted(one.agent_id for one in placed) == ["a1", "a2"]
+
+
+def test_the_first_checks_of_a_new_agent_follow_each_other_at_once(site: Site) -> None:
+    site.database.write_now(lambda tx: agent_store.change(tx, "a1", features=[JOIN], last_seen=site.now))
+
+    def place(tx: Tx) -> list[StoredOrder]:
+        assert scheduled_scan.find_due(tx, DAY, site.now) == []
+        return scheduled_scan.place(tx, scheduled_scan.find_due(tx, DAY, site.now, of_new=True), site.now)
+
+    for target in ("host", "lxc:100"):
+        placed = site.database.write_now(place)
+        assert ([one.target for one in placed], site.database.write_now(place)) == ([target], [])
+        site.end(placed)
+    assert site.database.write_now(place) == []
 
 
 def test_what_cannot_be_ordered_is_noted_with_its_reason(site: Site) -> None:

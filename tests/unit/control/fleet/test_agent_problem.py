@@ -1,0 +1,70 @@
+"""An agent that cannot read Proxmox VE, or lacks a privilege, is nowhere shown as healthy."""
+
+import html
+from dataclasses import asdict
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.cli.operator.agents.agent import summary
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.protocol.clock import stamp
+from nanny_ops.protocol.policy import JOB_PRIVILEGES, JobToken, PolicyReport
+
+READ = {"section": "resources", "state": "ok"}
+REFUSED = {"section": "resources", "state": "failed", "reason": "It does not accept the API token."}
+DOWN = {"section": "resources", "state": "failed", "reason": "Connection refused."}
+NO_AGENTS = {"section": "guest.agent", "object": "qemu/106", "state": "forbidden", "privilege": "VM.Monitor"}
+ALL = JobToken(state="known", privileges={"/vms": [], "/vms/100": list(JOB_PRIVILEGES)})
+FEW = JobToken(state="known", privileges={"/vms": [name for name in JOB_PRIVILEGES if name != "VM.Snapshot"]})
+JOIN = "nanny-agent join"
+
+
+def report(fleet: TestClient, at: datetime, facts: list[dict[str, str]], **policy: Any) -> dict[str, Any]:
+    control = fleet.app.state.control
+    control.clock = lambda: at
+    control.database.write_now(lambda tx: agent_store.change(tx, "a1", last_seen=at))
+    fleet.post("/api/proxmox/inventory", json={"at": stamp(at), "node": "pve1", "facts": facts}).raise_for_status()
+    fleet.post("/api/agent-policy", json=asdict(PolicyReport(**{"job_token": ALL} | policy))).raise_for_status()
+    return dict(fleet.get("/api/agents/a1").json())
+
+
+@pytest.mark.parametrize(
+    ("facts", "policy", "text", "command"),
+    [
+        ([], {"proxmox_error": "There is no API token."}, "cannot read Proxmox VE. There is no API token.", JOIN),
+        ([REFUSED], {}, "does not accept the API token", JOIN),
+        ([DOWN], {}, "Connection refused", "systemctl restart pvedaemon pveproxy"),
+        ([READ, NO_AGENTS], {}, "lacks VM.Monitor, so the systems", JOIN),
+        ([READ], {"job_token": JobToken(state="missing")}, "no API token for jobs", JOIN),
+        ([READ], {"job_token": FEW}, "lacks VM.Snapshot", JOIN),
+    ],
+)
+def test_it_is_limited_with_cause_and_remedy(
+    console: TestClient, fleet: TestClient, now: datetime, facts: Any, policy: Any, text: str, command: str
+) -> None:
+    shown = summary(report(fleet, now + timedelta(seconds=1), facts, **policy))
+    assert shown["state"].startswith("limited")
+    pages = [html.unescape(console.get(f"/console{path}").text) for path in ("", "/agents/a1", "/agents")]
+    for place in (" ".join(shown["problems"]), *pages[:2]):
+        assert (text in place, command in place) == (True, True)
+    for page in pages[1:]:
+        assert ('warn">limited<' in page, ">healthy<" in page) == (True, False)
+
+
+def test_what_is_meant_or_over_is_no_problem(fleet: TestClient, now: datetime) -> None:
+    assert report(fleet, now + timedelta(seconds=1), [READ, NO_AGENTS])["problems"]
+    assert report(fleet, now + timedelta(seconds=2), [READ])["problems"] == []
+    only_reports = {"modes": ["dry-run"], "job_token": JobToken(state="missing")}
+    assert summary(report(fleet, now + timedelta(seconds=3), [READ], **only_reports))["state"] == "healthy"
+
+
+def test_the_control_plane_refuses_changes_of_a_read_only_host(fleet: TestClient, now: datetime) -> None:
+    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", features=["reboot"]))
+    report(fleet, now, [READ], read_only=["host"])
+    for path, body in (("patches", {"mode": "apply"}), ("reboots", {})):
+        assert "changes of the target host" in fleet.post(f"/api/{path}", json={"agent_id": "a1", **body}).text
+    for body in ({"mode": "dry-run"}, {"mode": "apply", "vmid": 100}):
+        assert fleet.post("/api/patches", json={"agent_id": "a1", **body}).status_code == 201
