@@ -179,6 +179,6 @@ def test_young_operations_are_not_read_to_find_the_old(attic: Attic) -> None:
     young = [replace(attic.database.read_now(lambda tx: _found(tx, "old")), id=f"young-{n}") for n in range(500)]
     ended = attic.now
     attic.database.write_now(lambda tx: [order_store.add(tx, replace(one, finished_at=ended)) for one in young])
-    before = ended - 1
+    before = ended - TICK
     assert attic.database.read_now(lambda tx: retention_store.old(tx, before, ended, 100)) == ["old"]
     assert cost_of(attic.database, lambda tx: retention_store.old(tx, before, ended, 100)).steps < 500

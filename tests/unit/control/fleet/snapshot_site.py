@@ -78,7 +78,7 @@ class Site:
         """Have an agent tell which snapshots a guest has now."""
         at = self.now
         text = description(maker) + "\n" if maker else ""
-        listed = {name: Listed(name=name, at=at // SECOND, description=text) for name in names}
+        listed = {name: Listed(name=name, at=int(at.timestamp()), description=text) for name in names}
         body = {"snapshots": [vars(one) for one in listed.values()]}
         self.write(lambda tx: inventory_store.mark_guests(tx, [f"guest-{vmid}"], body=body, reported_by=agent))
         line = Fact(agent, "guest.snapshots", "", TEAM, "c1", "ok", "api", "", "", at, at)

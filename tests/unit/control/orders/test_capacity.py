@@ -96,7 +96,7 @@ def test_who_makes_room_wakes_the_oldest_that_wait(plane: Plane) -> None:
 
 
 def test_protected_guests_of_one_storage_have_a_bound_of_their_own(plane: Plane) -> None:
-    at = 1
+    at = EPOCH
     disks = {1: "shared:vm-1-disk-0,size=8G", 2: "shared:vm-2-disk-0", 3: "local:vm-3-disk-0"}
     guests = [
         batch_site.guest(vmid, "ct", "one", at, scope="cluster-1", cluster_pk="cluster-1", reported_by=ONE.id,
