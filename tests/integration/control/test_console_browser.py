@@ -20,7 +20,16 @@ WITHOUT_TEXTS = {
     "/console/manual/{name:path}",
     *(
         f"/console/{name}"
-        for name in ("account", "batches", "new-schedule", "playbooks", "playbooks/{name}", "search", "settings")
+        for name in (
+            "account",
+            "batches",
+            "new-schedule",
+            "new-window",
+            "playbooks",
+            "playbooks/{name}",
+            "search",
+            "settings",
+        )
     ),
 }
 
