@@ -28,6 +28,7 @@ from nanny_ops.client.order import OrderCalls
 from nanny_ops.client.patch import PatchCalls
 from nanny_ops.client.playbook import PlaybookCalls
 from nanny_ops.client.reboot import RebootCalls
+from nanny_ops.client.report import ReportCalls
 from nanny_ops.client.response import decode
 from nanny_ops.client.rollout import RolloutCalls
 from nanny_ops.client.run import RunCalls
@@ -70,6 +71,7 @@ class Client(
     PatchCalls,
     PlaybookCalls,
     RebootCalls,
+    ReportCalls,
     RolloutCalls,
     RunCalls,
     ScheduleCalls,

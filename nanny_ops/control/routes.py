@@ -65,6 +65,7 @@ from nanny_ops.control.maintenance import pages as maintenance_pages
 from nanny_ops.control.maintenance.api import drain as drain_api
 from nanny_ops.control.maintenance.api import maintenance as maintenance_api
 from nanny_ops.control.notifications import api as notification_api
+from nanny_ops.control.notifications import pages as notification_pages
 from nanny_ops.control.orders.api import lease as lease_api
 from nanny_ops.control.orders.api import order as order_api
 from nanny_ops.control.orders.api import output as output_api
@@ -86,6 +87,8 @@ from nanny_ops.control.playbooks import pages as playbook_pages
 from nanny_ops.control.playbooks.api import play_report as play_report_api
 from nanny_ops.control.playbooks.api import playbook as playbook_api
 from nanny_ops.control.playbooks.api import playbook_run as playbook_run_api
+from nanny_ops.control.reports import api as report_api
+from nanny_ops.control.reports import pages as report_pages
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import pages as rollout_pages
 from nanny_ops.control.schedules.api import offline_schedule as offline_schedule_api
@@ -144,6 +147,7 @@ ROUTERS = (
     synthetic_api.router,
     llm_api.router,
     notification_api.router,
+    report_api.router,
     metrics_api.router,
     agent_api.router,
     run_api.router,
@@ -188,6 +192,8 @@ ROUTERS = (
     storage_pages.router,
     investigation_pages.router,
     maintenance_pages.router,
+    notification_pages.router,
+    report_pages.router,
     order_pages.router,
     batch_pages.router,
     guest_patch_pages.router,

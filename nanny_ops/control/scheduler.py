@@ -13,7 +13,7 @@ from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from nanny_ops.control.admin import retention, runtime_setting
 from nanny_ops.control.agents.store import duplicate_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import node_claim, rollup
+from nanny_ops.control.fleet import node_claim, node_watch, rollup
 from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
 from nanny_ops.control.investigations import trigger
@@ -22,7 +22,7 @@ from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store.breaker_store import open_count
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching import prune, scheduled_scan
+from nanny_ops.control.patching import announcement, prune, scheduled_scan
 from nanny_ops.control.rollouts import approval
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
@@ -77,9 +77,11 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         _remove_snapshots,
         _refresh_calendars,
         _investigate_scheduled,
+        _announce_fixes,
     ):
         job = _guarded(partial(tick, ticker))
         scheduler.add_job(job, "interval", seconds=FLEET_INTERVAL, next_run_time=first)
+    scheduler.add_job(_guarded(partial(_watch_nodes, ticker)), "interval", seconds=node_watch.INTERVAL)
     return scheduler
 
 
@@ -128,6 +130,16 @@ async def _prune(ticker: Ticker) -> None:
 
 async def _mark_unreported(ticker: Ticker) -> None:
     await ticker.database.write(lambda tx: inventory_store.mark_unreported(tx, ticker.clock()))
+
+
+async def _watch_nodes(ticker: Ticker) -> None:
+    if await ticker.database.read(lambda tx: node_watch.find_due(tx, ticker.clock())):
+        await ticker.database.write(lambda tx: node_watch.ask(tx, ticker.clock()))
+
+
+async def _announce_fixes(ticker: Ticker) -> None:
+    for team_id in await ticker.database.read(lambda tx: announcement.find_due(tx, ticker.clock())):
+        await ticker.database.write(partial(announcement.announce, team_id=team_id, now=ticker.clock()))
 
 
 async def _drop_lapsed_approvals(ticker: Ticker) -> None:

@@ -61,6 +61,8 @@ class NotificationTarget:
     pending: int
     last_sent_at: str | None
     last_error: str
+    #: The addresses of a mail target, unless it was given as a URL.
+    recipients: list[str] = field(default_factory=list)
     #: Only in the response to the request that generated it.
     secret: str | None = field(default=None, repr=False)
 
@@ -76,6 +78,8 @@ class Notification:
     title: str
     body: str
     data: dict[str, Any] = field(default_factory=dict)
+    #: Its page in the console.
+    url: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

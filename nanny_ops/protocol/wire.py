@@ -1,6 +1,6 @@
 """All records of requests, responses and events; a test compares their JSON schemas with a snapshot."""
 
-from nanny_ops.protocol import corpus, generation, llm_cache, notification, reference, run, synthetic, thread
+from nanny_ops.protocol import corpus, generation, llm_cache, notification, reference, report, run, synthetic, thread
 from nanny_ops.protocol.agent import Agent, AgentDetail
 from nanny_ops.protocol.alert import AlertNotification, AlertResults
 from nanny_ops.protocol.audit import AuditEntry
@@ -222,6 +222,8 @@ ANSWERS = (
     llm_cache.CacheChanged,
     notification.NotificationTarget,
     notification.NotificationDelivery,
+    report.ReportSummary,
+    report.Report,
     ChatCompletion,
     Reboot,
     RebootAnswer,

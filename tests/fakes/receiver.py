@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from aiosmtpd.controller import Controller
-from aiosmtpd.smtp import Envelope
+from aiosmtpd.smtp import AuthResult, Envelope, Session
 
 
 @dataclass(frozen=True)
@@ -69,20 +69,33 @@ def serve_hook() -> Iterator[Hook]:
 @dataclass
 class Mailbox:
     url: str
+    port: int
     mails: list[EmailMessage] = field(default_factory=list)
+    needs_login: bool = False
 
-    async def handle_DATA(self, _server: object, _session: object, envelope: Envelope) -> str:  # noqa: N802
+    async def handle_DATA(self, _server: object, session: Session, envelope: Envelope) -> str:  # noqa: N802
+        if self.needs_login and not session.authenticated:
+            return "530 5.7.0 Authentication required"
         self.mails.append(email.message_from_bytes(envelope.original_content, policy=email.policy.default))
         return "250 OK"
 
 
 @contextmanager
-def serve_mail() -> Iterator[Mailbox]:
+def serve_mail(login: tuple[str, str] | None = None) -> Iterator[Mailbox]:
+    """Receive mail; with a user and a password, only after a sign-in."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
-    mailbox = Mailbox(f"mailto://127.0.0.1:{port}?from=nanny@example.com&to=ops@example.com")
-    controller = Controller(mailbox, hostname="127.0.0.1", port=port, server_hostname="localhost", ready_timeout=60)
+    mailbox = Mailbox(f"mailto://127.0.0.1:{port}?from=nanny@example.com&to=ops@example.com", port)
+
+    def authenticate(*arguments: Any) -> AuthResult:
+        return AuthResult(success=tuple(part.decode() for part in arguments[-1]) == login, handled=False)
+
+    options = {"authenticator": authenticate, "auth_require_tls": False} if login else {}
+    mailbox.needs_login = bool(login)
+    controller = Controller(
+        mailbox, hostname="127.0.0.1", port=port, server_hostname="localhost", ready_timeout=60, **options
+    )
     controller.start()
     try:
         yield mailbox

@@ -32,7 +32,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "event": ("nanny_ops.cli.operator.fleet.event", "Changes in the fleet."),
         "notification": (
             "nanny_ops.cli.operator.notifications.notification",
-            "Send failures and digests by mail, chat or webhook.",
+            "Send the report and failures by mail, push or chat.",
         ),
     },
     "Patching": {
@@ -41,6 +41,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
         "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),
         "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Patch many targets ring by ring."),
+        "report": ("nanny_ops.cli.operator.notifications.report", "What the last patch night has done."),
         "order": ("nanny_ops.cli.operator.patching.order", "Orders of every kind: patches, reboots and others."),
         "hold": ("nanny_ops.cli.operator.patching.hold", "Hold packages back."),
         "reboot": ("nanny_ops.cli.operator.patching.reboot", "Reboot hosts and guests."),
@@ -94,6 +95,7 @@ NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for
 EVERYDAY: dict[str, dict[str, str]] = {
     "Look": {
         "status": "What needs attention, and the next night.",
+        "report": "What the last patch night has done.",
         "updates": "Pending updates of hosts and guests.",
         "guest list": "Containers and virtual machines.",
         "order list": "What was done, and how it ended.",

@@ -25,6 +25,7 @@ class Entry:
 
 ENTRIES = (
     Entry("", "Overview", "/console", "overview"),
+    Entry("", "Reports", "/console/reports", "log"),
     Entry("", "Chat", "/console/chat", "chat"),
     Entry("Fleet", "Guests", "/console/guests", "lxc"),
     Entry("Fleet", "Nodes", "/console/nodes", "node"),
@@ -39,6 +40,7 @@ ENTRIES = (
     Entry("Work", "Rollouts", "/console/rollouts", "rings"),
     Entry("Work", "Investigations", "/console/investigations", "search"),
     Entry("Work", "Playbooks", "/console/playbooks", "play", related=("/console/playbook-runs",)),
+    Entry("Administration", "Notifications", "/console/notifications", "bell"),
     Entry("Administration", "Scripts", "/console/scripts", "script"),
     Entry("Administration", "Tokens", "/console/tokens", "key"),
     Entry("Administration", "Users", "/console/users", "user", "admin"),

@@ -6,6 +6,7 @@ An investigation that an agent creates itself is not sent back to it, or it woul
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
 from nanny_ops.control.agents import policies
@@ -144,6 +145,11 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         del now
         response = self.to_response(order)
         return replace(response, actions=[_current(tx, action) for action in response.actions])
+
+    def end_detail(self, order: StoredOrder) -> dict[str, Any]:
+        """Name the most likely cause, if one was found."""
+        causes = diagnosis.causes if (diagnosis := diagnosis_of(order)) else []
+        return {"cause": causes[0].title[:500], "rule": causes[0].rule} if causes else {}
 
 
 KIND = InvestigationKind()

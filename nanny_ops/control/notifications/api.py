@@ -81,13 +81,15 @@ async def send_test_notification(target: str, person: AsPerson, control: Control
     await control.database.write(lambda tx: audit.note(tx, "notification.test", row.id, now, row.team_id))
     sample = message.sample(row.name, now)
     error = await outbox.attempt(control.database, row, sample, now)
+    reason = error.message if error else ""
+    await control.database.write(lambda tx: notification_target.record_test(tx, row.id, reason, now))
     return NotificationDelivery(
         status="failed" if error else "sent",
         attempts=1,
-        error=error.message if error else "",
+        error=reason,
         created_at=sample.timestamp,
         sent_at=None if error else sample.timestamp,
-        message=sample,
+        message=sample.to_notification(),
     )
 
 

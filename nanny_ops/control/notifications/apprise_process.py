@@ -17,10 +17,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from urllib.parse import unquote_plus
+from urllib.parse import quote, unquote_plus, urlencode
 
 import apprise
 
+from nanny_ops.control.notifications import smtp, webhook_body
 from nanny_ops.control.support.outbound import check_address
 from nanny_ops.errors import NannyError, ServiceFailed, ValidationFailed
 
@@ -32,6 +33,13 @@ FILE_TEMPLATES = frozenset({"discord", "guilded", "slack", "telegram", "workflow
 FILE_PARAMETER = re.compile(r"[?&;]\s*(keyfile|subfile|pgp\w*|wkd)\s*=", re.IGNORECASE)
 TEMPLATE_PARAMETER = re.compile(r"[?&;]\s*template\s*=", re.IGNORECASE)
 PROGRAMS = frozenset({"os.exec", "os.fork", "os.posix_spawn", "os.system", "subprocess.Popen"})
+#: The priority of a failure, and of good news, for the services that have one; other messages have the default.
+PRIORITIES = {
+    "ntfy": {"failure": "high", "success": "low"},
+    **{name: {"failure": "high", "success": "moderate"} for name in ("gotify", "prowl", "pushover")},
+}
+#: Chats that read markup and mentions in what Apprise sends them as plain text.
+MARKDOWN_CHATS = frozenset({"discord", "guilded", "mattermost"})
 #: The parts of Apprise's log that explain a failure; the rest may contain the URL's secrets.
 REASON = re.compile(
     r"(?:error=|\()(?P<status>[45]\d\d)\b|\[Errno -?\d+\] (?P<text>[A-Za-z ]+)|timed out|certificate verify failed|"
@@ -82,7 +90,7 @@ def load(url: str) -> Any:
             "url: Apprise does not know the scheme, or a part is missing. Examples: "
             "mailtos://USER:PASSWORD@HOST?to=ADDRESS, ntfys://HOST/TOPIC, https://HOST/PATH for a webhook."
         )
-    name = type(plugin).__module__.split(".")[2]
+    name = _name(plugin)
     if name in LOCAL:
         raise ValidationFailed(local)
     if name in FILE_TEMPLATES and TEMPLATE_PARAMETER.search(unquote_plus(url)):
@@ -93,19 +101,42 @@ def load(url: str) -> Any:
     return plugin
 
 
-def send(plugin: Any, message: Mapping[str, str]) -> None:
-    """Send a message. Raises ServiceFailed."""
+def send(url: str, message: Mapping[str, str]) -> None:
+    """Send a message: whole by mail, else in its short form. Raises ValidationFailed, ServiceFailed."""
+    name = _name(plugin := load(url))
+    if name == "email":
+        smtp.send(plugin, message, html=not _has_parameter(url, "format=text"))
+        return
+    plugin = load(_with_defaults(url, name, message))
+    title, body = f"[nanny-ops] {message['title']}", message["short"] or message["body"]
+    if name in MARKDOWN_CHATS:  # a text that is split would leave its block
+        title, body = "", webhook_body.fenced(f"{title}\n{body}", plugin.body_maxlen - len(message["url"]) - 50)
     log = io.StringIO()
     logging.basicConfig(stream=log, level=logging.DEBUG, force=True)
     plugin.overflow_mode = apprise.OverflowMode.SPLIT
     client = apprise.Apprise(plugin, asset=plugin.asset)
-    if not client.notify(message["body"], f"[nanny-ops] {message['title']}", message["severity"], body_format="text"):
+    if not client.notify(f"{body}\n{message['url']}".strip(), title, message["severity"], body_format="text"):
         found = [
             (match["status"] and f"status {match['status']}") or match["text"] or match[0]
             for match in REASON.finditer(log.getvalue())
         ]
         reason = f" ({found[-1].strip()})" if found else ""
         raise ServiceFailed(f"Sending by {plugin.service_name} failed{reason}; check the URL and the server.")
+
+
+def _name(plugin: Any) -> str:
+    return type(plugin).__module__.split(".")[2]
+
+
+def _has_parameter(url: str, beginning: str) -> bool:
+    return re.search(f"[?&;]{beginning}", url, re.IGNORECASE) is not None
+
+
+def _with_defaults(url: str, name: str, message: Mapping[str, str]) -> str:
+    """Add the message's priority, and for ntfy its link, unless the URL has its own."""
+    wanted = {"priority": PRIORITIES.get(name, {}).get(message["severity"]), "click": name == "ntfy" and message["url"]}
+    added = {key: value for key, value in wanted.items() if value and not _has_parameter(url, f"{key}=")}
+    return f"{url}{'&' if '?' in url else '?'}{urlencode(added, quote_via=quote)}" if added else url
 
 
 def main() -> None:
@@ -120,7 +151,7 @@ def main() -> None:
     try:
         plugin = load(request["url"])
         if request["message"]:
-            send(plugin, request["message"])
+            send(request["url"], request["message"])
         json.dump({"service": str(plugin.service_name)}, sys.stdout)
     except NannyError as error:
         json.dump({"error": guard.refusal or error.message}, sys.stdout)

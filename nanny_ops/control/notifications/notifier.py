@@ -30,6 +30,8 @@ class Notifier:
     database: Database
     bus: Bus
     clock: Callable[[], datetime]
+    #: The URL of the control plane, for links.
+    address: str = ""
     _sending: "dict[str, asyncio.Task[None]]" = field(default_factory=dict)
     _slots: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(PARALLEL))
 
@@ -55,7 +57,8 @@ class Notifier:
             from nanny_ops.control.notifications import outbox  # not loaded without targets
 
             if unread:
-                await self.database.write(partial(outbox.collect, target_id=target_id, now=self.clock()))
+                collect = partial(outbox.collect, target_id=target_id, now=self.clock(), address=self.address)
+                await self.database.write(collect)
                 seconds = 0
             if (wait := (not_before - self.clock()).total_seconds()) > 0:
                 seconds = min(seconds, wait)

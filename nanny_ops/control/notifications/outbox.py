@@ -5,22 +5,27 @@ A control plane that dies between sending and recording it causes a second deliv
 
 import random
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
 from datetime import datetime, timedelta
+from itertools import takewhile
 
 import structlog
 
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.fleet_events import subject
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.notifications import message, rule, sender
+from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.notifications import digest, message, rule, sender
 from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.store import Delivery, Target
 from nanny_ops.control.notifications.target import endpoint_of
+from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.reports.subject import Subject
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import stamp, stamp_optional
-from nanny_ops.protocol.notification import Notification, NotificationDelivery
+from nanny_ops.protocol.notification import NotificationDelivery
 
 log = structlog.get_logger()
 #: Events that one transaction reads, and messages that Apprise sends as one.
@@ -30,23 +35,52 @@ LEASE, MIN_INTERVAL = 2 * sender.DEADLINE + 10, 10
 #: Seconds before the first retry, and between two at most.
 FIRST_RETRY, MAX_RETRY = 5, 900
 GIVE_UP = timedelta(hours=24)
+#: How long a report waits for a rollout to evaluate its last order, which usually takes a moment.
+EVALUATION = timedelta(seconds=20)
 #: Statuses by which a receiver rejects this message; retrying would block those behind it.
 REJECTED = frozenset({400, 410, 413, 415, 422})
 
 
-def collect(tx: Tx, target_id: str, now: datetime) -> None:
-    """Queue messages for the next events that a target has not read."""
+def collect(tx: Tx, target_id: str, now: datetime, address: str = "") -> None:
+    """Queue messages for the next events that a target has not read; links begin with ``address``."""
     target = notification_store.get(tx, target_id)
-    if target is None or not (found := event_store.after(tx, target.last_seq, READ_BATCH, subject(target.team_id))):
+    if target is None:
         return
+    found = list(
+        _with_work(tx, target, event_store.after(tx, target.last_seq, READ_BATCH, subject(target.team_id)), now)
+    )
+    # The state of work is read as it is now, so only its last event matters.
+    last = {work.id: (work, event) for event, work in found if work}
+    reports = {
+        key: report
+        for key, (work, event) in last.items()
+        if report_subject.is_over(tx, work) and (report := digest.of_subject(tx, target.id, work, event, address, now))
+    }
     messages = []
-    for event in found:
-        if rule.wants(tx, target, event.payload["record"]):
-            messages.append(message.of_event(tx, event))
-        if rule.wants_digest(target, event.payload["record"]) and (digest := message.digest(tx, event)):
-            messages.append(digest)
-    notification_store.enqueue(tx, target.id, [asdict(item) for item in messages], now)
-    notification_store.change(tx, target, last_seq=found[-1].seq)
+    for event, work in found:
+        report, record = reports.get(work.id) if work else None, rule.with_plan(tx, event)
+        # A person needs no second mail on the end of the work that a report is about; a program may.
+        is_in_report = report is not None and target.type == "apprise" and "operation_id" not in record["detail"]
+        if rule.wants(tx, target, record) and not is_in_report:
+            messages.append(message.of_event(tx, event, record, address))
+        if work and report and event is last[work.id][1]:
+            messages.append(report)
+    if found:
+        notification_store.enqueue(tx, target.id, [asdict(item) for item in messages], now)
+        notification_store.change(tx, target, last_seq=found[-1][0].seq)
+
+
+def _with_work(
+    tx: Tx, target: Target, events: Sequence[Event], now: datetime
+) -> Iterator[tuple[Event, Subject | None]]:
+    """Yield events with the work that they may have ended; stop before one whose rollout has yet to evaluate it."""
+    for event in events:
+        work = report_subject.of_event(tx, event.payload["record"], event.at) if "digest" in target.rules else None
+        if work is not None and work.team_id != target.team_id:  # an agent has come from another team with its events
+            work = None
+        if work is not None and now - event.at < EVALUATION and report_subject.has_unread_result(tx, work):
+            return
+        yield event, work
 
 
 def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]] | None:
@@ -56,6 +90,7 @@ def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]
         return None
     if not (due := notification_store.pending(tx, target.id, COMBINED if target.type == "apprise" else 1)):
         return None
+    due = list(takewhile(lambda item: not item.message.get("html"), due)) or due[:1]  # a report is never combined
     return notification_store.change(tx, target, claim=secrets.token_hex(16), not_before=_after(now, LEASE)), due
 
 
@@ -83,12 +118,12 @@ async def deliver(database: Database, target_id: str, clock: Callable[[], dateti
     if claimed is None:
         return False
     target, due = claimed
-    error = await attempt(database, target, message.combine([Notification(**item.message) for item in due]), clock())
+    error = await attempt(database, target, message.combine([Message(**item.message) for item in due]), clock())
     await database.write(lambda tx: record(tx, target, due, error, clock()))
     return True
 
 
-async def attempt(database: Database, target: Target, notification: Notification, now: datetime) -> NannyError | None:
+async def attempt(database: Database, target: Target, notification: Message, now: datetime) -> NannyError | None:
     """Send a message once; return why that failed."""
     try:
         await sender.send(await database.read(lambda tx: endpoint_of(tx, target)), notification, now)
@@ -106,7 +141,7 @@ def to_response(delivery: Delivery) -> NotificationDelivery:
         error=delivery.error,
         created_at=stamp(delivery.created_at),
         sent_at=stamp_optional(delivery.sent_at),
-        message=Notification(**delivery.message),
+        message=Message(**delivery.message).to_notification(),
     )
 
 

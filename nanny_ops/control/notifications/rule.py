@@ -2,10 +2,13 @@
 
 import hashlib
 from collections.abc import Mapping
+from datetime import timedelta
 from fnmatch import fnmatchcase
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.protocol.notification import Severity
@@ -23,14 +26,23 @@ RECOVERIES = {
     "maintenance.halted": "maintenance.resumed",
 }
 #: Suffixes of the kinds of other failures, and of events that need attention although nothing has failed.
-FAILURES, WARNINGS = ("failed", ".missed", ".blocked"), (".overrun", ".approval_requested")
+FAILURES, WARNINGS = ("failed", ".missed", ".blocked"), (".overrun", ".approval_requested", "security.waiting")
+#: Events that a reboot of a node causes, and for how long after its end; the cluster's next inventory may be that late.
+REBOOT_EVENTS = {
+    **dict.fromkeys(("node.offline", "quorum.lost"), timedelta(seconds=30)),
+    **dict.fromkeys(("node.online", "quorum.regained"), timedelta(minutes=6)),
+}
+#: Steps of a node maintenance in which its node may be down.
+AWAY = frozenset({"reboot", "settle"})
 
 
 def severity(record: Record) -> Severity:
     """Return how serious an event is; an unknown outcome is a failure."""
     kind, outcome = record["kind"], record["detail"].get("outcome")
+    if record["detail"].get("planned"):
+        return "info"
     if kind.endswith(".ended"):
-        if outcome in GOOD and record["detail"].get("unprotected"):
+        if outcome in GOOD and (record["detail"].get("unprotected") or record["detail"].get("cause")):
             return "warning"
         return "success" if outcome in GOOD else "info" if outcome == Outcome.CANCELLED else "failure"
     if kind in RECOVERIES or kind.endswith(FAILURES):
@@ -50,26 +62,49 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     if target.events and not any(matches(record["kind"], pattern) for pattern in target.events):
         return False
     level = severity(record)
+    if record["kind"] == "investigation.ended" and _is_known_cause(tx, target, record):
+        return "all" in target.rules
     if "changes" in target.rules and level != "info" and _is_change(tx, target, record, level):
         return True
     return "all" in target.rules or ("failures" in target.rules and level in {"failure", "warning"})
 
 
-def wants_digest(target: Target, record: Record) -> bool:
-    """Return whether an event ends a window, or work without a schedule, for a target that takes digests."""
-    kind, scheduled = record["kind"], record["detail"].get("schedule_id")
-    ends = kind in {"rollout.ended", "rollout.waiting", "maintenance.ended"} and not scheduled
-    return "digest" in target.rules and (ends or kind == "schedule.closed")
+def with_plan(tx: Tx, event: Event) -> Record:
+    """Return the record of an event, with the detail ``planned`` if a reboot or a node maintenance explains it."""
+    record: Record = event.payload["record"]
+    if record["kind"] not in REBOOT_EVENTS or not record["cluster"]:
+        return record
+    node, since = record["node"], event.at - REBOOT_EVENTS[record["kind"]]
+    planned = notification_store.was_rebooting(tx, record["cluster"], node, since, event.at) or any(
+        (item.name, item.drained) == (node, True) and (item.step in AWAY or progress.state in {"halted", "paused"})
+        for progress in map(maintenance_store.progress_of, maintenance_store.open_of_team(tx, event.team_id))
+        if progress.scope == record["cluster"]
+        for item in progress.nodes
+    )
+    return {**record, "detail": {**record["detail"], "planned": True}} if planned else record
+
+
+def _is_known_cause(tx: Tx, target: Target, record: Record) -> bool:
+    """Return whether an investigation has found the same cause as the last one of its host or guest."""
+    detail = record["detail"]
+    if detail.get("outcome") not in {*GOOD, Outcome.PARTIAL}:
+        return False
+    place = _key("cause", record["cluster"] or detail.get("agent_id"), record["object"])[:32]
+    cause = _key(detail["rule"])[:32] if detail.get("rule") else ""
+    return notification_store.swap_cause(tx, target.id, place, cause) == cause != ""
+
+
+def _key(*parts: object) -> str:
+    return hashlib.sha256(repr(list(parts)).encode()).hexdigest()
 
 
 def _is_change(tx: Tx, target: Target, record: Record, level: Severity) -> bool:
     """Compare the end of an order with the last one of its kind on the same object; other events are changes."""
     kind, detail = record["kind"], record["detail"]
-    if not kind.endswith(".ended"):
+    if not kind.endswith(".ended") or detail.get("cause"):
         return True
     if "agent_id" in detail:
         subject = [record["cluster"] or detail["agent_id"], record["object"], detail.get("mode")]
     else:  # each run is an object of its own
         subject = [detail.get("schedule_id") or record["name"] or record["object"], detail.get("check")]
-    key = hashlib.sha256(repr([kind, *subject]).encode()).hexdigest()
-    return notification_store.set_failing(tx, target.id, key, failing=level != "success")
+    return notification_store.set_failing(tx, target.id, _key(kind, *subject), failing=level != "success")

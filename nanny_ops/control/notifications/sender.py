@@ -14,10 +14,10 @@ from datetime import datetime
 from functools import partial
 
 from nanny_ops.control.notifications import webhook_body
+from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.support import outbound
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
 from nanny_ops.machine.run import run
-from nanny_ops.protocol.notification import Notification
 
 SECRET_PREFIX = "whsec_"  # noqa: S105  not a secret itself
 #: Seconds for one message, and how many a control plane sends at once; Apprise takes about 60 MB for each.
@@ -54,12 +54,13 @@ async def check(url: str) -> Endpoint:
         raise ValidationFailed(error.message, field="url") from None
 
 
-async def send(endpoint: Endpoint, message: Notification, now: datetime) -> None:
+async def send(endpoint: Endpoint, message: Message, now: datetime) -> None:
     """Make one attempt. Raises ServiceFailed, ServiceTimeout, and ValidationFailed for a forbidden address."""
     if endpoint.type == "apprise":
         await _apprise(endpoint.url, message)
         return
-    body, timestamp = json.dumps(webhook_body.for_url(endpoint.url, message)).encode(), str(int(now.timestamp()))
+    body = json.dumps(webhook_body.for_url(endpoint.url, message.to_notification())).encode()
+    timestamp = str(int(now.timestamp()))
     signature = hmac.digest(signing_key(endpoint.secret), f"{message.id}.{timestamp}.".encode() + body, "sha256")
     headers = {
         "Content-Type": "application/json",
@@ -85,7 +86,7 @@ def signing_key(secret: str) -> bytes:
         raise ValidationFailed(f"secret: give plain text, or Base64 after '{SECRET_PREFIX}'.", field="secret") from None
 
 
-async def _apprise(url: str, message: Notification | None) -> str:
+async def _apprise(url: str, message: Message | None) -> str:
     """Return the name of the service. The process gets the URL on stdin, and of the environment only the CAs."""
     request = json.dumps({"url": url, "message": asdict(message) if message else None}).encode()
     argv = [sys.executable, "-P", "-m", f"{__package__}.apprise_process"]

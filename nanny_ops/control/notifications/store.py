@@ -5,26 +5,19 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
-from sqlalchemy import delete, exists, func, insert, select, union_all, update
+from sqlalchemy import delete, exists, insert, select, update
 
 from nanny_ops.control.db.database import Tx, oldest
-from nanny_ops.control.db.tables.core import agents, events, operations
+from nanny_ops.control.db.tables.core import events, operations
 from nanny_ops.control.db.tables.notification import notification_deliveries as deliveries
 from nanny_ops.control.db.tables.notification import notification_failures as failures
 from nanny_ops.control.db.tables.notification import notification_targets as targets
-from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.db.tables.schedule import offline_orders
+from nanny_ops.control.db.tables.proxmox import reporters
 from nanny_ops.control.db.transaction import total_of
-from nanny_ops.control.patching.store import unprotected_store
 from nanny_ops.protocol.clock import EPOCH
 
 _UNREAD = exists().where(events.c.subject == "fleet:" + targets.c.team_id, events.c.seq > targets.c.last_seq)
 _QUEUED = exists().where(deliveries.c.target_id == targets.c.id, deliveries.c.status == "pending")
-_GUEST = (
-    select(func.max(guests.c.name))
-    .where(guests.c.scope == func.coalesce(agents.c.cluster_pk, agents.c.id), guests.c.vmid == operations.c.vmid)
-    .label("guest")
-)
 _WORK = select(targets.c.id, targets.c.not_before).where(targets.c.enabled, _UNREAD | _QUEUED).add_columns(_UNREAD)
 
 
@@ -145,30 +138,38 @@ def set_failing(tx: Tx, target_id: str, subject: str, *, failing: bool) -> bool:
     return failing != was_failing
 
 
-def child_orders(
-    tx: Tx, team_id: str, parents: Collection[str], since: datetime, until: datetime
-) -> list[dict[str, Any]]:
-    """Return the orders of these rollouts, maintenances or schedules that were open in a period, oldest first."""
-    children = union_all(
-        select(operations.c.id).where(operations.c.parent_id.in_(parents)),
-        select(offline_orders.c.id).where(offline_orders.c.schedule_id.in_(parents)),
-    )
-    columns = operations.c["id", "kind", "target", "status", "outcome", "reason"]
-    query = select(*columns, operations.c.request["mode"].as_string().label("mode"), agents.c.hostname, _GUEST)
-    query = query.add_columns(unprotected_store.CAUSE.label("unprotected"))
-    query = query.join_from(operations, agents, agents.c.id == operations.c.agent_id).where(
-        operations.c.team_id == team_id,
-        operations.c.id.in_(children),
-        operations.c.created_at <= until,
-        operations.c.finished_at.is_(None) | (operations.c.finished_at >= since),
-    )
-    return [row._asdict() for row in tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))]
+def swap_cause(tx: Tx, target_id: str, place: str, cause: str) -> str:
+    """Store the cause that was last found in a place, empty for none, and return the one before; both are digests."""
+    chosen = (failures.c.target_id == target_id) & failures.c.subject.startswith(place)
+    before = tx.connection.execute(select(failures.c.subject).where(chosen)).scalar() or ""
+    tx.connection.execute(delete(failures).where(chosen))
+    if cause:
+        tx.connection.execute(insert(failures), {"target_id": target_id, "subject": place + cause})
+    return before.removeprefix(place)
 
 
-def guest_of(tx: Tx, order_id: str) -> str:
-    """Return the name of the guest that an order is for, empty if there is none."""
-    query = select(_GUEST).join_from(operations, agents, agents.c.id == operations.c.agent_id)
-    return tx.connection.execute(query.where(operations.c.id == order_id)).scalar() or ""
+def has_message(tx: Tx, target_id: str, message_id: str) -> bool:
+    """Return whether a message is in a target's queue or history."""
+    chosen = deliveries.c.target_id == target_id, deliveries.c.message["id"].as_string() == message_id
+    return bool(tx.connection.execute(select(exists().where(*chosen))).scalar())
+
+
+def was_rebooting(tx: Tx, cluster_pk: str, node: str, since: datetime, at: datetime) -> bool:
+    """Return whether a reboot of a node ran at an instant, or had succeeded after ``since``.
+
+    Without a node, it asks for a reboot in the cluster that did not have to keep the quorum.
+    """
+    members = select(reporters.c.agent_id).filter_by(scope=cluster_pk, **({"node": node} if node else {}))
+    ended = operations.c.finished_at
+    query = select(operations.c.request).where(
+        operations.c.agent_id.in_(members),
+        operations.c.kind == "reboot",
+        operations.c.target == "host",
+        operations.c.started_at <= at,
+        ended.is_(None) | (ended > at) | ((ended >= since) & (operations.c.outcome == "ok")),
+    )
+    found = tx.connection.execute(query).scalars().all()
+    return any(node or request.get("allow_quorum_loss") or not request.get("keep_quorum") for request in found)
 
 
 def delete_old(tx: Tx, before: datetime) -> int:

@@ -20,7 +20,9 @@ from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.support import secret_box
 from nanny_ops.errors import Conflict, NotFound, RecordExists, ValidationFailed
+from nanny_ops.protocol import mail_account
 from nanny_ops.protocol.clock import EPOCH, stamp, stamp_optional
+from nanny_ops.protocol.mail_account import MailAccount
 from nanny_ops.protocol.notification import NotificationChange, NotificationRequest, NotificationTarget
 
 MAX_TARGETS = 50
@@ -113,7 +115,21 @@ def to_response(tx: Tx, target: Target) -> NotificationTarget:
         pending=notification_store.page(tx, target.id, 1, 0, "pending")[1],
         last_sent_at=stamp_optional(target.last_sent_at),
         last_error=target.last_error,
+        recipients=account.recipients.split(", ") if (account := account_of(tx, target)) else [],
     )
+
+
+def account_of(tx: Tx, target: Target) -> MailAccount | None:
+    """Return the mail account of a target; None if it has none, or its URL is lost."""
+    with suppress(Conflict):
+        return mail_account.from_url(endpoint_of(tx, target).url) if target.type == "apprise" else None
+    return None
+
+
+def record_test(tx: Tx, target_id: str, error: str, now: datetime) -> None:
+    """Store the result of a test, so that lists show whether a target works."""
+    if (target := notification_store.get(tx, target_id)) is not None:
+        notification_store.change(tx, target, last_error=error, last_sent_at=target.last_sent_at if error else now)
 
 
 def _apply(

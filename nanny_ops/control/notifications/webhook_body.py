@@ -25,12 +25,13 @@ def for_url(url: str, message: Notification) -> dict[str, Any]:
         return {**body, "type": "message", "attachments": [_card(message)]}
     if MATTERMOST.fullmatch(path):
         del body["type"]  # it refuses every type that does not begin with custom_
-    return {**body, "text": _markdown(message)}
+    block = fenced(f"[nanny-ops] {message.title}\n{message.body}")
+    return {**body, "text": f"{block}\n{message.url}".strip()}
 
 
-def _markdown(message: Notification) -> str:
+def fenced(text: str, limit: int = MAX_TEXT) -> str:
     """Return a block of code, in which the text of a machine cannot become a link or mention everybody."""
-    text = _shorten(f"[nanny-ops] {message.title}\n{message.body}".strip())
+    text = _shorten(text.strip(), limit)
     fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", text))])
     return f"{fence}\n{text}\n{fence}"
 
@@ -42,7 +43,7 @@ def _card(message: Notification) -> dict[str, Any]:
         "weight": "Bolder",
         "color": COLOURS.get(message.severity, "Default"),
     }
-    runs = [title, *({"text": line} for line in _shorten(message.body).splitlines() if line.strip())]
+    runs = [title, *({"text": line} for line in [*_shorten(message.body).splitlines(), message.url] if line.strip())]
     blocks = [{"type": "RichTextBlock", "spacing": "Small", "inlines": [{"type": "TextRun", **run}]} for run in runs]
     return {
         "contentType": "application/vnd.microsoft.card.adaptive",
@@ -50,6 +51,6 @@ def _card(message: Notification) -> dict[str, Any]:
     }
 
 
-def _shorten(text: str) -> str:
-    kept = "\n".join(text.splitlines()[:MAX_LINES])[:MAX_TEXT]
+def _shorten(text: str, limit: int = MAX_TEXT) -> str:
+    kept = "\n".join(text.splitlines()[:MAX_LINES])[:limit]
     return kept if len(kept) >= len(text.rstrip()) else f"{kept}\n(shortened)"

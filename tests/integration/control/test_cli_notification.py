@@ -60,8 +60,19 @@ def test_an_event_arrives_as_mail(api: httpx.Client, command: Command, tmp_path:
         hold(api, "nginx", "größer <b>als</b>")
         wait_for(lambda: "sent" in command("log", "mail").output)
     [mail] = mailbox.mails
-    assert (mail["To"], mail["Subject"]) == ("ops@example.com", "[nanny-ops] nginx: exception added")
+    assert (mail["To"], mail["Subject"]) == ("ops@example.com", "[nanny-ops] nginx: hold added")
     assert "größer <b>als</b>" in mail.get_body(("plain",)).get_content()
+
+
+def test_a_mail_address_needs_no_url(command: Command) -> None:
+    with serve_mail(login=("me", "p@ss word")) as mailbox:
+        account = ["--mail", "a@example.com", "--mail", "b@example.com", "--server", f"127.0.0.1:{mailbox.port}"]
+        added = command("add", "mail", *account, "--user", "me", stdin="p@ss word\r\n")
+        assert added.output.startswith("Added mail (a@example.com, b@example.com): report, failures.")
+        assert command("test", "mail").exit_code == 0
+    assert mailbox.mails[0]["To"] == "a@example.com, b@example.com"
+    assert "--mail: give a mail address" in str(command("add", "other", "--mail", "nobody").exception)
+    assert "add --mail" in str(command("change", "mail", "--server", "localhost").exception)
 
 
 def test_a_signed_webhook_survives_a_kill(plane: Server, api: httpx.Client, command: Command) -> None:
@@ -72,7 +83,7 @@ def test_a_signed_webhook_survives_a_kill(plane: Server, api: httpx.Client, comm
         hook.status = 503
         assert "status 503" in str(command("test", "hook").exception)
         hold(api, "redis")
-        wait_for(lambda: api.get(f"{PATH}/hook").json()["last_error"])
+        wait_for(lambda: any(item["error"] for item in api.get(f"{PATH}/hook/deliveries").json()["items"]))
         plane.kill()
         hook.status = 200
         plane.start()

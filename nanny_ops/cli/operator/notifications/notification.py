@@ -1,7 +1,8 @@
-"""``nanny-ops notification``: where failures and digests are sent."""
+"""``nanny-ops notification``: where the report and failures are sent."""
 
+import shlex
 import sys
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated, get_args
 
@@ -11,15 +12,26 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal import prompt, text_input
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, show, show_one
-from nanny_ops.errors import ServiceFailed, SettingsError
+from nanny_ops.errors import ServiceFailed, SettingsError, ValidationFailed
 from nanny_ops.protocol import text_file
+from nanny_ops.protocol.mail_account import MailAccount
 from nanny_ops.protocol.notification import NotificationRule, NotificationTarget
 
-app = Noun("Send failures and digests by mail, chat or webhook.")
+app = Noun("Send the report and failures by mail, push, chat or webhook.")
+#: The rule ``report`` has the name ``digest`` in the API.
+RULES = {"report": "digest", **{rule: rule for rule in get_args(NotificationRule)}}
+MAIL_RULES = ["digest", "failures"]
+
+
+def _name_rules(rules: list[NotificationRule]) -> str:
+    return ", ".join("report" if rule == "digest" else rule for rule in rules)
+
+
 COLUMNS: dict[str, Column] = {
     "name": "name",
     "to": "address",
-    "rules": ("rules", ", ".join),
+    "recipients": ("recipients", ", ".join),
+    "rules": ("rules", _name_rules),
     "events": ("events", ", ".join),
     "enabled": ("enabled", flag),
     "pending": "pending",
@@ -37,25 +49,42 @@ LOG_COLUMNS: dict[str, Column] = {
 Name = Annotated[str, typer.Argument(help="The target's name.")]
 UrlFile = Annotated[Path | None, typer.Option(help="File with the Apprise or webhook URL; - to type or pipe it.")]
 SecretFile = Annotated[Path | None, typer.Option(help="File with the secret that signs a webhook.")]
-Rules = Annotated[list[str] | None, typer.Option("--rule", help="failures, changes, digest or all; repeatable.")]
+Rules = Annotated[list[str] | None, typer.Option("--rule", help="report, failures, changes or all; repeatable.")]
 Events = Annotated[list[str] | None, typer.Option("--event", help="Only such events, as 'rollout.*'; repeatable.")]
+
+Mail = Annotated[list[str] | None, typer.Option("--mail", help="Send mail to this address; repeatable.")]
+Server = Annotated[str, typer.Option(help="SMTP server as HOST or HOST:PORT; by default localhost:25.")]
+User = Annotated[str, typer.Option(help="User at the SMTP server; its password is asked for.")]
+PasswordFile = Annotated[Path | None, typer.Option(help="File with that password; - to type or pipe it.")]
+Sender = Annotated[str, typer.Option("--from", help="Sender's address; by default the user, or the recipient.")]
+Security = Annotated[str, typer.Option(help="starttls, tls or none; by default it follows from server and port.")]
 
 
 @app.command("add")
 def add(
     name: Name,
+    mail: Mail = None,
+    server: Server = "",
+    user: User = "",
+    password_file: PasswordFile = None,
+    sender: Sender = "",
+    security: Security = "",
     url_file: UrlFile = None,
     rules: Rules = None,
     events: Events = None,
     secret_file: SecretFile = None,
     as_json: AsJson = False,
 ) -> None:
-    """Add a target, by default for failures. The URL is asked for or read from standard input."""
+    """Add a target. With --mail it gets the report and failures; with a URL, which is asked for, failures."""
     if "://" in name:
         raise SettingsError("Give a name, such as on-call; the URL is asked for, or read from --url-file.")
-    body = {"name": name, **_fields(url_file or Path("-"), secret_file, rules, events)}
+    account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
+    url = _url(account, password_file, url_file) or _read(Path("-"), "URL")
+    body = {"name": name, **({"rules": MAIL_RULES} if mail else {}), **_fields(url, secret_file, rules, events)}
     with connect() as client:
         _print(client.add_notification_target(body), "Added", as_json=as_json)
+    if mail and not as_json:
+        typer.echo(f"Try it: nanny-ops notification test {shlex.quote(name)}")
 
 
 @app.command("list")
@@ -75,6 +104,12 @@ def show_target(name: Name, as_json: AsJson = False) -> None:
 @app.command("change")
 def change(
     name: Name,
+    mail: Mail = None,
+    server: Server = "",
+    user: User = "",
+    password_file: PasswordFile = None,
+    sender: Sender = "",
+    security: Security = "",
     url_file: UrlFile = None,
     rules: Rules = None,
     events: Events = None,
@@ -82,10 +117,13 @@ def change(
     enabled: Annotated[bool | None, typer.Option("--enable/--disable", help="A disabled target misses events.")] = None,
     as_json: AsJson = False,
 ) -> None:
-    """Change a target; omitted options keep their values."""
-    fields = _fields(url_file, secret_file, rules, events)
+    """Change a target; omitted options keep their values, but --mail replaces the whole mail account."""
+    account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
+    if mail and not server:
+        raise SettingsError("--mail replaces the whole mail account; give --server again, and --user if it has one.")
+    fields = _fields(_url(account, password_file, url_file), secret_file, rules, events)
     if not fields and enabled is None:
-        raise SettingsError("Give what to change, such as --rule digest or --disable.")
+        raise SettingsError("Give what to change, such as --rule report or --disable.")
     with connect() as client:
         _print(client.change_notification_target(name, {**fields, "enabled": enabled}), "Changed", as_json=as_json)
 
@@ -129,19 +167,30 @@ def _words(values: list[str] | None) -> list[str]:
     return " ".join(values or ()).replace(",", " ").split()
 
 
-def _fields(
-    url: Path | None, secret: Path | None, rules: list[str] | None, events: list[str] | None
-) -> dict[str, object]:
+def _url(account: MailAccount, password_file: Path | None, url_file: Path | None) -> str:
+    """Return the URL that the options give; empty if they give none."""
+    if not account.recipients:
+        if password_file or any(vars(account).values()):
+            raise SettingsError("The options of a mail account need a recipient; add --mail ADDRESS.")
+        return _read(url_file, "URL") if url_file else ""
+    if url_file:
+        raise SettingsError("Give either --mail or --url-file.")
+    password = _read(password_file or Path("-"), "Password") if account.user or password_file else ""
+    try:
+        return replace(account, server=account.server or "localhost:25", password=password).to_url()
+    except ValidationFailed as error:
+        name, _, advice = error.message.partition(": ")
+        option = {"recipients": "mail", "sender": "from"}.get(name, name)
+        raise SettingsError(f"--{option}: {advice}") from None
+
+
+def _fields(url: str, secret: Path | None, rules: list[str] | None, events: list[str] | None) -> dict[str, object]:
     rules, events = _words(rules), _words(events)
     for rule in rules:
-        if rule not in get_args(NotificationRule):
-            raise SettingsError(f"There is no rule {rule!r}; use {', '.join(get_args(NotificationRule))}.")
-    fields = {
-        "url": url and _read(url, "URL"),
-        "secret": secret and _read(secret, "Secret"),
-        "rules": rules,
-        "events": events,
-    }
+        if rule not in RULES:
+            raise SettingsError(f"There is no rule {rule!r}; use report, failures, changes or all.")
+    chosen = list(dict.fromkeys(RULES[rule] for rule in rules))
+    fields = {"url": url, "secret": secret and _read(secret, "Secret"), "rules": chosen, "events": events}
     return {name: value for name, value in fields.items() if value}
 
 
@@ -164,6 +213,7 @@ def _print(target: NotificationTarget, verb: str, *, as_json: bool) -> None:
     if as_json:
         show_one(asdict(target), as_json=True)
         return
-    typer.echo(f"{verb} {target.name} ({target.address}): {', '.join(target.rules) if target.enabled else 'disabled'}.")
+    to = ", ".join(target.recipients) or target.address
+    typer.echo(f"{verb} {target.name} ({to}): {_name_rules(target.rules) if target.enabled else 'disabled'}.")
     if target.secret:
         typer.echo(f"Signing secret, shown only now: {target.secret}")

@@ -32,6 +32,7 @@ from nanny_ops.protocol.operation import OPEN
 #: Tables whose rows stay with the team when an agent moves, since they belong to the team itself.
 UNMOVED_TABLES = frozenset(
     {
+        "announced_fixes",
         "audit",
         "corpora",
         "llm_cache",

@@ -53,10 +53,20 @@ notification_deliveries = Table(
     Index("ix_notification_deliveries_target_id_status_seq", "target_id", "status", "seq"),
 )
 
-#: What is failing now, for the rule that reports changes of state.
+#: What is failing now, for the rule that reports changes of state; and the last cause found on each machine.
 notification_failures = Table(
     "notification_failures",
     metadata,
     Column("target_id", Id, ForeignKey("notification_targets.id", ondelete="CASCADE"), primary_key=True),
     Column("subject", String(64), primary_key=True),
+)
+
+#: The security fixes that a team has been told of; a row goes with a later announcement once its fix waits nowhere.
+announced_fixes = Table(
+    "announced_fixes",
+    metadata,
+    Column("team_id", Id, ForeignKey("teams.id"), primary_key=True),
+    Column("name", String(255), primary_key=True),
+    Column("version", String(255), primary_key=True),
+    Column("at", Instant, nullable=False),
 )

@@ -132,7 +132,7 @@ class PackageOnTarget(NamedTuple):
 class PackageFilter:
     """Filter for packages; None matches everything."""
 
-    name: str
+    name: str | None = None
     target: str | None = None
     agent_id: str | None = None
     security: bool | None = None

@@ -32,6 +32,11 @@ class Site:
             lambda tx: notification_target.create(tx, ADMIN, request, endpoint, self.now)
         ).id
 
+    def change(self, **values: Any) -> None:
+        self.database.write_now(
+            lambda tx: notification_store.change(tx, notification_store.get(tx, self.target_id), **values)
+        )
+
     def emit(self, kind: str, about: str = "lxc/101", team_id: str = TEAM, **detail: Any) -> None:
         place, event = fleet_events.Place(team_id, "", None, ""), fleet_events.Change(kind, about, detail=detail)
         self.database.write_now(lambda tx: fleet_events.emit(tx, place, [event], self.now))

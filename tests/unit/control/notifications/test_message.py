@@ -1,12 +1,15 @@
 """Messages about what schedules and rollouts really emit."""
 
+from functools import partial
 from pathlib import Path
 
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.events import fleet_events
 from nanny_ops.control.notifications import message
-from nanny_ops.protocol.notification import Notification
+from tests.fakes.model import machine_output
+from tests.unit.control.investigations.site import Site as Investigations
 from tests.unit.control.maintenance.site import Nodes
-from tests.unit.control.notifications.conftest import Site
+from tests.unit.control.notifications.conftest import TEAM, Site
 from tests.unit.control.schedules.site import DAY, ScheduledFleet
 from tests.unit.control.schedules.test_offline_schedule import issue
 from tests.unit.control.sqlite_store import NOW
@@ -19,9 +22,9 @@ def test_each_window_has_one_digest_of_its_own_orders(site: Site, night: Schedul
     night.machines["web2"].outcome = "rolled_back"
     night.run(DAY)
     good, bad = site.queued()
-    assert (good["title"], good["severity"]) == ("web: 2 succeeded", "success")
+    assert (good["title"], good["severity"]) == ("web: 2 patched", "success")
     assert (bad["data"]["counts"], bad["severity"]) == ({"succeeded": 1, "failed": 1}, "failure")
-    assert "- patch of web2 on pve1: rolled_back." in bad["body"]
+    assert (bad["data"]["problems"][0]["guest"], bad["data"]["kind"]) == ("web2", "schedule.closed")
 
 
 def test_a_digest_counts_the_orders_that_agents_hold(site: Site, night: ScheduledFleet, tmp_path: Path) -> None:
@@ -29,14 +32,14 @@ def test_a_digest_counts_the_orders_that_agents_hold(site: Site, night: Schedule
     night.add(offline=True)
     issue(night, tmp_path)
     night.run(DAY)
-    assert [item["title"] for item in site.queued()] == ["web: 2 succeeded"]
+    assert [item["title"] for item in site.queued()] == ["web: 2 patched"]
 
 
 def test_a_rollout_without_a_schedule_has_a_digest(site: Site, night: ScheduledFleet) -> None:
     site.add(rules=["digest"])
     night.start(name="once", window="night")
     night.run(DAY)
-    assert [item["title"] for item in site.queued()] == ["once: 3 succeeded"]
+    assert [item["title"] for item in site.queued()] == ["once: 3 patched"]
 
 
 def test_a_failure_and_the_halt_are_combined(site: Site, night: ScheduledFleet) -> None:
@@ -44,8 +47,8 @@ def test_a_failure_and_the_halt_are_combined(site: Site, night: ScheduledFleet) 
     night.machines["web1"].outcome = "rolled_back"
     night.add()
     night.run()
-    combined = message.combine([Notification(**item) for item in site.queued()])
-    assert combined.title == "web1 on pve1: patch ended (rolled back), and 1 more"
+    combined = message.combine([message.Message(**item) for item in site.queued()])
+    assert combined.title == "web1 on pve1: patch rolled back, and 1 more"
     assert "web: rollout halted" in combined.body
 
 
@@ -61,4 +64,41 @@ def test_the_digest_of_a_maintenance_names_downtime_beyond_the_plan(site: Site, 
     nodes.cluster.unusual[100] = {"downtime_seconds": 45}
     nodes.patch("pve1")
     nodes.after()
-    assert "A failed migration left guest 100 down for 45 s." in site.queued()[0]["body"].splitlines()
+    assert "  A failed migration left guest 100 down for 45 s." in site.queued()[0]["body"].splitlines()
+
+
+def test_sizes_are_readable_and_times_are_local(site: Site, night: ScheduledFleet) -> None:
+    site.add()
+    night.change_window(time_zone="Asia/Tokyo")
+    site.emit("storage.full", "storage/local", used=95 * 2**30, total=100 * 2**30)
+    assert site.queued()[0]["body"] == "95 GiB (95 %) of 100 GiB are used.\nTime: Sat 31 Jan, 11:00 JST"
+
+
+async def test_a_cause_is_sent_once_until_it_is_gone(site: Site, tmp_path: Path) -> None:
+    site.add()
+    investigations = Investigations(site.database, site.now, tmp_path)
+    for full, messages in ((True, 1), (True, 1), (False, 1), (True, 2)):
+        investigations.machine = partial(machine_output, full=full)
+        found = await investigations.run()
+        assert sum("cause found" in item["title"] for item in site.queued()) == messages
+    assert site.queued()[-1]["title"].endswith(f": cause found: {found.diagnosis.causes[0].title}")
+    assert site.queued()[-1]["url"] == f"/console/investigations/{found.id}"
+
+
+def test_a_planned_reboot_is_no_alarm_but_another_node_or_a_later_death_is(site: Site, database: Database) -> None:
+    site.add(rules=["changes"], events=["node"])
+    nodes = Nodes(database, NOW)
+
+    def emit(kind: str, node: str) -> None:
+        place, change = fleet_events.Place(TEAM, "main", "main", "main"), fleet_events.Change(kind, "", "", node, node)
+        database.write_now(lambda tx: fleet_events.emit(tx, place, [change], nodes.now))
+
+    nodes.patch("pve1")
+    nodes.reach("reboot")
+    emit("node.offline", "pve1")
+    emit("node.offline", "pve2")
+    nodes.after(120)
+    emit("node.online", "pve1")
+    nodes.after()
+    emit("node.offline", "pve1")
+    assert [item["title"] for item in site.queued()] == ["pve2: node offline", "pve1: node offline"]

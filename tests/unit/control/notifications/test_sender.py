@@ -1,5 +1,6 @@
 """Apprise in its process, against a server on loopback."""
 
+from dataclasses import replace
 from datetime import datetime
 
 import pytest
@@ -19,3 +20,22 @@ async def test_a_refusal_by_ntfy_is_explained_without_the_secret(now: datetime) 
             await sender.send(endpoint, message.sample("phone", now), now)
     assert hook.posts[0].json()["message"] == "The target phone works."
     assert "hunter2" not in caught.value.message
+
+
+async def test_a_push_service_gets_the_short_form_with_a_priority_and_a_link(now: datetime) -> None:
+    report = replace(message.sample("x", now), severity="failure", short="web halted", url="https://ops.test/r?a=1")
+    with serve_hook() as hook:
+        await sender.send(
+            sender.Endpoint("apprise", "", f"{hook.url.replace('http', 'ntfy')}/t?mode=private"), report, now
+        )
+        await sender.send(sender.Endpoint("apprise", "", f"{hook.url.replace('http', 'gotify')}/Token"), report, now)
+    ntfy, gotify = hook.posts
+    assert ntfy.json()["message"].splitlines() == ["web halted", report.url]
+    assert (ntfy.headers["x-priority"], ntfy.headers["x-click"], gotify.json()["priority"]) == ("high", report.url, 8)
+
+
+async def test_a_chat_gets_text_that_mentions_nobody(now: datetime) -> None:
+    with serve_hook() as hook:
+        endpoint = sender.Endpoint("apprise", "", f"{hook.url.replace('http', 'mmost')}/{'a1' * 13}")
+        await sender.send(endpoint, replace(message.sample("x", now), title="@all", body="@channel"), now)
+    assert hook.posts[0].json()["text"].splitlines() == ["```", "[nanny-ops] @all", "@channel", "```"]

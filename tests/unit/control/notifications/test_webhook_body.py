@@ -42,7 +42,7 @@ async def test_mattermost_gets_text_that_cannot_leave_its_block_and_no_type(path
 
 async def test_any_other_receiver_gets_every_field_and_the_text(now: datetime) -> None:
     body = await sent_to("/hooks/deploy", now)
-    assert set(body) == {*asdict(message.sample("chat", now)), "text"}
+    assert set(body) == {*asdict(message.sample("chat", now).to_notification()), "text"}
     assert "The target chat works." in body["text"]
 
 

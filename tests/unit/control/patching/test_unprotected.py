@@ -44,8 +44,8 @@ def test_the_messages_of_a_night_are_warnings(site: Site, night: ScheduledFleet)
     night.run(DAY)
     patch, rollout, digest = site.queued()
     assert {item["severity"] for item in (patch, rollout, digest)} == {"warning"}
-    assert patch["title"] == "web2 on pve1: patch ended (ok, without protection)"
-    assert rollout["title"] == "web: rollout ended (ok, without protection)"
+    assert patch["title"] == "web2 on pve1: 1 update (1 security) installed without a snapshot or backup"
+    assert rollout["title"] == "web: rollout succeeded without a snapshot or backup"
     assert digest["data"]["counts"] == {"succeeded": 1, "patched without protection": 1}
     assert BARE.why_not in digest["body"]
     assert night.runs()[0].result == "ok, 1 unprotected"

@@ -1,0 +1,50 @@
+"""``nanny-ops report``: what the last patch night has done."""
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, show, show_one
+from nanny_ops.client import Client
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.report import as_text, shorten
+
+app = Noun()
+COLUMNS: dict[str, Column] = {"started": ("started_at", age), "name": "name", "id": "id"}
+#: Reports among which a name or the beginning of an ID is looked for.
+SEARCHED = 500
+
+
+@app.command()
+def report(
+    which: Annotated[str, typer.Argument(help="Name of a schedule or rollout, or an ID; by default the newest.")] = "",
+    full: Annotated[bool, typer.Option("--full", help="Every target by itself, also in a large fleet.")] = False,
+    listing: Annotated[bool, typer.Option("--list", help="List the reports instead.")] = False,
+    limit: Limit = 50,
+    as_json: AsJson = False,
+) -> None:
+    """Show the report of the last patch night, rollout or node maintenance."""
+    with connect() as client:
+        if listing:
+            rows = [asdict(item) for item in client.reports(SEARCHED if which else limit) if which in {"", item.name}]
+            show(rows[:limit], COLUMNS, as_json=as_json)
+            return
+        found, address = client.report(_find(client, which)), client.url.rstrip("/")
+    if as_json:
+        show_one(asdict(found), as_json=True)
+        return
+    text = as_text(found.sections if full else shorten(found.sections), address)
+    typer.echo("\n\n".join(filter(None, [f"{found.title}\n{found.lead}", text])))
+
+
+def _find(client: Client, which: str) -> str:
+    """Return the ID of the newest report that fits; the control plane also knows those of a schedule's rollouts."""
+    for item in client.reports(SEARCHED if which else 1):
+        if which == item.name or item.id.startswith(which) or item.id.partition("-")[2].startswith(which):
+            return item.id
+    if not which:
+        raise NotFound("There is no report yet. Choose a patch night with 'nanny-ops schedule add sat 02:00'.")
+    return which

@@ -1,0 +1,84 @@
+"""The report as a message: HTML and text for mail, a short form for push services, and ``data`` for programs."""
+
+import uuid
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.notifications import message
+from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications.message import Message
+from nanny_ops.control.reports import report as report_service
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.reports.store import Child
+from nanny_ops.control.reports.subject import Subject
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules import work
+from nanny_ops.protocol.clock import stamp
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+from nanny_ops.protocol.report import Report
+
+#: Orders that ``problems`` lists, and the fields of each.
+LISTED, FIELDS = 30, ("id", "kind", "target", "status", "outcome", "reason", "mode", "hostname", "guest", "unprotected")
+
+
+def of_subject(tx: Tx, target_id: str, subject: Subject, event: Event, address: str, now: datetime) -> Message | None:
+    """Return the report of work that is over; None if the target has had it, and nothing has happened since."""
+    children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
+    report = report_service.build(tx, subject, now, children)
+    key = _message_id(target_id, report, children)
+    if notification_store.has_message(tx, target_id, key):
+        return None
+    path = f"/console/reports/{report.id}"
+    made = message.of_sections(
+        "digest", stamp(event.at), report.severity, report.title, report.lead, report.sections, address, path
+    )
+    problems = [child for child in children if _result(child) != "succeeded"]
+    data = {
+        "seq": event.seq,
+        **_record(tx, subject, event),
+        "counts": dict(Counter(map(_result, children))),
+        "problems": [{name: getattr(child, name) for name in FIELDS} for child in problems[:LISTED]],
+        "report_id": report.id,
+    }
+    return replace(made, id=key, data=data)
+
+
+def _message_id(target_id: str, report: Report, children: Sequence[Child]) -> str:
+    """Return an ID that changes only if another order has run, or another target has failed."""
+    ran = sorted((child.id, child.outcome) for child in children if child.started_at and not child.is_probe)
+    failed = sorted(item.name for item in report.targets if item.result == "failed after the patch")
+    return f"msg-{uuid.uuid5(uuid.NAMESPACE_URL, repr([target_id, report.id, ran, failed]))}"
+
+
+def _record(tx: Tx, subject: Subject, event: Event) -> dict[str, Any]:
+    """Return the event in the form that receivers of digests know, whichever event has ended the work."""
+    record: dict[str, Any] = event.payload["record"]
+    run, parent = subject.run, subject.parent
+    if run is not None:
+        kind, key = "schedule.closed", run.schedule_id
+        detail: dict[str, Any] = {"run_id": run.id, "start": stamp(run.start_at), "end": stamp(run.end_at)}
+        detail |= {"reason": run.reason, **work.order_ids(run)}
+    elif parent is None or record["id"] == parent.id:
+        return record
+    else:
+        kind, key = f"{parent.kind}.{subject.state if parent.status in OPEN else 'ended'}", parent.id
+        detail = {"state": subject.state, "reason": parent.reason, "schedule_id": ""}
+        if parent.kind == "rollout":
+            progress = rollout_store.get(tx, key)
+            counts = sum(rollout_store.counts(tx, key).values(), Counter[str]())
+            detail |= {"ring": progress.rings[progress.ring]["name"], "counts": dict(counts)}
+    about = {"object": f"{kind.partition('.')[0]}/{key}", "id": key, "name": subject.name, "node": ""}
+    return {"kind": kind, "at": record["at"], "cluster": None, "cluster_name": None, **about, "detail": detail}
+
+
+def _result(child: Child) -> str:
+    if child.status in OPEN:
+        return "still running" if child.status == Status.RUNNING else "not started"
+    if child.outcome in GOOD:
+        return "patched without protection" if child.unprotected else "succeeded"
+    return "cancelled" if child.outcome == Outcome.CANCELLED else "failed"

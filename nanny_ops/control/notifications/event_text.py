@@ -1,0 +1,208 @@
+"""What a message says of a fleet event: a title with what has happened, lines for people, and a page."""
+
+from collections.abc import Mapping
+from datetime import tzinfo
+from typing import Any, NamedTuple
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.investigations.kind import diagnosis_of
+from nanny_ops.control.notifications.rule import Record
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.reports import report as report_service
+from nanny_ops.control.reports import results, wording
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.protocol import units
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.plural import counted
+from nanny_ops.protocol.report import guests_and_hosts
+
+#: Kinds of events, and of orders, whose own words do not say what has happened.
+HAPPENED = {
+    "exception.added": "hold added",
+    "exception.removed": "hold removed",
+    "guest.template": "guest became a template",
+    "node.online": "node online again",
+    "node.resting": "node paused after repeated failures",
+    "restart.needed": "reboot needed",
+    "restart.settled": "reboot no longer needed",
+    "rollout.approval_requested": "rollout needs approval",
+    "rollout.overrun": "rollout runs past its window",
+    "rollout.waiting": "rollout waits for a window",
+    "maintenance.overrun": "maintenance runs past its window",
+    "schedule.opened": "window opened",
+    "schedule.closed": "window closed",
+    "schedule.missed": "window missed",
+    "schedule.skipped": "window skipped",
+    "schedule.failed": "schedule failed to start",
+    "schedule.overrun": "orders run past the window",
+    "storage.full": "storage nearly full",
+    "storage.relieved": "storage has room again",
+    "agent.duplicate": "duplicate agent gets no orders",
+}
+NOUNS = {
+    "update": "agent update",
+    "prune": "snapshot removal",
+    "restart": "service restart",
+    "drain": "maintenance step",
+}
+#: How an order has ended; with any other outcome it has failed.
+ENDINGS: dict[str, str] = {
+    Outcome.OK: "succeeded",
+    Outcome.NOTHING_TO_DO: "had nothing to do",
+    Outcome.PARTIAL: "partly failed",
+    Outcome.UNKNOWN: "has an unknown result",
+    Outcome.UNPROTECTED: "not started for lack of a snapshot or backup",
+    Outcome.UNHEALTHY: "left it unhealthy",
+    Outcome.ROLLBACK_FAILED: "and its rollback failed",
+    **{
+        name: name.replace("_", " ")
+        for name in ("blocked", "cancelled", "expired", "refused", "rolled_back", "timed_out")
+    },
+}
+#: Details that are in the title or the first lines, or that mean nothing to a reader; so do all IDs.
+OMITTED = frozenset(
+    {
+        "reason",
+        "error",
+        "outcome",
+        "status",
+        "state",
+        "target",
+        "mode",
+        "used",
+        "total",
+        "unprotected",
+        "plan_hash",
+        "by",
+    }
+    | {"cause", "rule", "task", "node", "planned"}
+)
+_OUTCOMES = {outcome.value: outcome for outcome in Outcome}
+#: The pages of objects, by the first part of their names.
+_PAGES = {
+    "lxc": "guests",
+    "qemu": "guests",
+    "rollout": "rollouts",
+    "maintenance": "maintenances",
+    "schedule": "schedules",
+    "batch": "batches",
+    "playbook-run": "playbook-runs",
+}
+#: Schedules that a message considers.
+MAX_SCHEDULES = 100
+
+
+class Text(NamedTuple):
+    """The first line is the most important; ``path`` is a page of the console."""
+
+    title: str
+    lines: list[str]
+    path: str
+
+
+def describe(tx: Tx, team_id: str, record: Record) -> Text:
+    """Return the text of an event, with local times."""
+    kind, detail = record["kind"], record["detail"]
+    schedule_id = record["id"] if kind.startswith("schedule.") else detail.get("schedule_id")
+    schedule = schedule_store.get(tx, schedule_id) if schedule_id else None
+    zone = wording.zone_of(tx, team_id, schedule.window_id if schedule else "")
+    if kind == "security.waiting":
+        return _security(tx, team_id, detail, zone)
+    happened, lines = _ending(tx, record) if kind.endswith(".ended") else (HAPPENED.get(kind) or _words(kind), [])
+    if "used" in detail:
+        lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
+    if detail.get("planned"):
+        happened += ", as planned"
+    elif kind == "node.offline":
+        lines.append("The other nodes of its cluster do not see it; the state of its guests is unknown.")
+    facts = {"cluster": record["cluster_name"], **detail, "time": record["at"]}
+    lines = [detail.get("reason") or detail.get("error") or "", *lines]
+    lines += [
+        f"{_words(name.removesuffix('_mb').removesuffix('_at')).capitalize()}: {_value(name, value)}"
+        for name, value in facts.items()
+        if value and name not in OMITTED and not name.endswith("_id")
+    ]
+    guest = report_store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
+    local = [wording.with_local_times(line, zone) for line in lines if line]
+    return Text(f"{_subject(record, guest)}: {happened}", local, _path(record))
+
+
+def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
+    """Return how an order has ended, and what it has found or done."""
+    detail, kind = record["detail"], record["kind"].removesuffix(".ended")
+    outcome, order_id = str(detail.get("outcome")), detail.get("operation_id", "")
+    if detail.get("cause"):
+        return f"cause found: {detail['cause']}", _diagnosis(tx, order_id)
+    noun = "check" if detail.get("mode") == "dry-run" else NOUNS.get(kind, kind)
+    happened, lines = f"{noun} {ENDINGS.get(outcome) or f'failed ({_words(outcome)})'}", []
+    if kind == "patch" and outcome in GOOD and (changes := report_store.changes(tx, [order_id]).get(order_id)):
+        security, others, removed = results.packages(changes)
+        number = counted(len(changes), "update") + f" ({len(security):,} security)" * bool(security)
+        happened = f"check found {number}" if noun == "check" else f"{number} installed"
+        lines = report_service.package_lines(security, others, removed)
+    elif "agent_id" in detail and outcome not in GOOD and outcome in _OUTCOMES:
+        lines = [_OUTCOMES[outcome].remedy.replace("ORDER", order_id).replace("`", "'")]
+    return happened + " without a snapshot or backup" * bool(detail.get("unprotected")), lines
+
+
+def _diagnosis(tx: Tx, order_id: str) -> list[str]:
+    order = order_store.find(tx, order_id)
+    diagnosis = order and diagnosis_of(order)
+    if not (diagnosis and diagnosis.causes):
+        return []
+    first, *others = diagnosis.causes
+    steps = [f"To do: {step.text}" for step in first.plan[:3]]
+    return [*first.evidence[:3], *steps, *(f"Also found: {cause.title}" for cause in others[:3])]
+
+
+def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | None) -> Text:
+    total = detail["guests"] + detail["hosts"]
+    packages = _with_rest(", ".join(detail["packages"]), detail["fixes"], len(detail["packages"]))
+    targets = ", ".join(f"{item['name']} ({item['fixes']:,})" for item in detail["targets"])
+    lines = [
+        f"{counted(detail['fixes'], 'security fix')}: {packages}",
+        f"On {_with_rest(targets, total, len(detail['targets']))}",
+    ]
+    schedules = schedule_store.page(tx, [team_id], MAX_SCHEDULES, 0, "")[0]
+    nights = [(one.next_at, one.name) for one in schedules if one.next_at and one.request["policy"]["mode"] == "apply"]
+    at, name = min(nights, default=(None, ""))
+    lines.append(f"Next night: {wording.local(at, zone)} ({name})" if at else "No schedule will install them.")
+    return Text(f"Security updates wait on {guests_and_hosts(total, detail['hosts'])}", lines, "/console/updates")
+
+
+def _with_rest(named: str, total: int, shown: int) -> str:
+    return f"{named} and {total - shown:,} more" if total > shown else named
+
+
+def _subject(record: Record, guest: str) -> str:
+    noun, _, key = record["object"].partition("/")
+    name: str = record["name"] or guest or (key[: len(noun) + 9] if key.startswith(noun) else record["object"])
+    return f"{name} on {record['node']}" if record["node"] not in {"", name} else name
+
+
+def _path(record: Record) -> str:
+    noun = record["object"].partition("/")[0]
+    if order_id := record["detail"].get("operation_id"):
+        return f"/console/{'investigations' if record['kind'] == 'investigation.ended' else 'orders'}/{order_id}"
+    if noun in _PAGES and record["id"] and not record["kind"].endswith(".deleted"):
+        return f"/console/{_PAGES[noun]}/{record['id']}"
+    return {"node": "/console/nodes", "cluster": "/console/nodes", "storage": "/console/storage"}.get(
+        noun, "/console/events"
+    )
+
+
+def _words(keyword: str) -> str:
+    return keyword.replace(".", " ").replace("_", " ")
+
+
+def _value(name: str, value: object) -> str:
+    if isinstance(value, Mapping) and value.keys() == {"from", "to"}:
+        return f"{_value(name, value['from'])} to {_value(name, value['to'])}"
+    if isinstance(value, Mapping):
+        return ", ".join(f"{number} {_words(key)}" for key, number in value.items())
+    if isinstance(value, list):
+        return ", ".join(map(str, value))
+    if isinstance(value, int) and name.endswith("_mb"):
+        return units.size(value * 2**20)
+    return "yes" if value is True else str(value)

@@ -1,0 +1,56 @@
+"""The event ``security.waiting``: each fix is announced once to a team, however many checks and targets find it."""
+
+from collections import Counter
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.patching.store import announcement_store, package_store
+from nanny_ops.control.patching.store.package_store import PackageOnTarget
+
+#: Announcements of a team in a day; further fixes wait for the next one.
+PER_DAY, DAY = 2, timedelta(days=1)
+#: How long a fix waits for other checks to end, so that a round of checks makes one announcement.
+GATHER = timedelta(minutes=30)
+#: Packages and targets that an event names.
+NAMED = 30
+
+
+def find_due(tx: Tx, now: datetime) -> list[str]:
+    """Return the teams that are to be told of new fixes."""
+    return [team_id for team_id in team_store.every(tx) if _waiting(tx, team_id, now)]
+
+
+def announce(tx: Tx, team_id: str, now: datetime) -> None:
+    """Emit the event if it is still due. It counts all that waits, and names the new fixes first."""
+    tx.lock(f"announcement {team_id}")
+    if not (waiting := _waiting(tx, team_id, now)):
+        return
+    told = announcement_store.of_team(tx, team_id)
+    fixes = {(row.name, row.candidate) for row in waiting}
+    announcement_store.add(tx, team_id, fixes - told.keys(), now)
+    announcement_store.remove(tx, team_id, [fix for fix, at in told.items() if fix not in fixes and at < now - DAY])
+    targets = Counter((row.guest_id or row.agent_id, row.target, row.guest_name or row.hostname) for row in waiting)
+    detail = {
+        "fixes": len(fixes),
+        "new": len(fixes - told.keys()),
+        "packages": [" ".join(fix) for fix in sorted(fixes, key=lambda fix: (fix in told, fix))[:NAMED]],
+        "guests": sum(target != "host" for _, target, _ in targets),
+        "hosts": sum(target == "host" for _, target, _ in targets),
+        "targets": [{"name": name, "fixes": number} for (_, _, name), number in targets.most_common(NAMED)],
+    }
+    change = fleet_events.Change("security.waiting", "updates/security", detail=detail)
+    fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), [change], now)
+
+
+def _waiting(tx: Tx, team_id: str, now: datetime) -> list[PackageOnTarget]:
+    """Return all pending security updates if an announcement is due, else nothing."""
+    told = announcement_store.of_team(tx, team_id)
+    if len({at for at in told.values() if at > now - DAY}) >= PER_DAY:
+        return []
+    waiting = package_store.list_targets(tx, [team_id], package_store.PackageFilter(security=True, pending=True))
+    first_seen = min((row.seen_at for row in waiting if (row.name, row.candidate) not in told), default=None)
+    if first_seen is None or (first_seen > now - GATHER and announcement_store.has_open_patch(tx, team_id)):
+        return []
+    return waiting

@@ -1,0 +1,1 @@
+"""Reports of patch nights, rollouts and node maintenances."""

@@ -1,0 +1,26 @@
+"""Reports of schedules' runs, rollouts and node maintenances."""
+
+from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.router import Router
+from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.reports import report as report_service
+from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.protocol.report import Report, ReportSummary
+
+router = Router(prefix="/api/reports", tags=["reports"])
+
+
+@router.get("")
+async def list_reports(person: AsPerson, control: Control, paging: Paging) -> Listed[ReportSummary]:
+    """List reports, newest first."""
+    found = await control.database.read(lambda tx: report_service.page(tx, person, paging.limit, paging.offset))
+    return paging.of(*found)
+
+
+@router.get("/{report_id}")
+async def get_report(report_id: str, person: AsPerson, control: Control) -> Report:
+    """Show a report; the ID of a schedule's rollout or node maintenance stands for its last run."""
+    now = control.clock()
+    return await control.database.read(
+        lambda tx: report_service.build(tx, report_subject.get(tx, person, report_id, now), now)
+    )

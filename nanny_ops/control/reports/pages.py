@@ -1,0 +1,35 @@
+"""Reports in the console."""
+
+from fastapi import Response
+
+from nanny_ops.control.console import directory
+from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.http.page import Paging
+from nanny_ops.control.reports import api as report_api
+from nanny_ops.protocol.report import TONE_OF, shorten
+
+router = make_router()
+
+
+@router.get("/reports")
+@directory.page("Reports", "notifications#the-report", also="morning digest night")
+async def show_reports(visit: AsVisit, paging: Paging, full: bool = False) -> Response:
+    """Show the newest report, beside the list of all."""
+    return await _show(visit, paging, "", full=full)
+
+
+@router.get("/reports/{report_id}")
+@directory.page("Report", "notifications#the-report")
+async def show_report(visit: AsVisit, report_id: str, paging: Paging, full: bool = False) -> Response:
+    """Show a report, beside the list of all."""
+    return await _show(visit, paging, report_id, full=full)
+
+
+async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -> Response:
+    listed = await report_api.list_reports(visit.person, visit.control, paging)
+    report_id = report_id or next((item.id for item in listed.items), "")
+    if not report_id:
+        return visit.render("report.html", listed=listed, report=None)
+    report = await report_api.get_report(report_id, visit.person, visit.control)
+    sections = report.sections if full else shorten(report.sections)
+    return visit.render("report.html", listed=listed, report=report, sections=sections, tone=TONE_OF[report.severity])

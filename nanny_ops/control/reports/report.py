@@ -1,0 +1,277 @@
+"""The text of a report: first what needs a person, then each target, what is pending, and the next run."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime, tzinfo
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.reports import results, wording
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.reports.results import TONES
+from nanny_ops.control.reports.store import Child
+from nanny_ops.control.reports.subject import Subject
+from nanny_ops.control.rollouts.state import request_of
+from nanny_ops.control.rollouts.step import NO_WINDOW
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.protocol.clock import stamp
+from nanny_ops.protocol.notification import Severity
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
+from nanny_ops.protocol.plural import counted
+from nanny_ops.protocol.report import (
+    Report,
+    ReportItem,
+    ReportSection,
+    ReportSummary,
+    ReportTarget,
+    Tone,
+    first_of,
+    guests_and_hosts,
+)
+from nanny_ops.protocol.upkeep import UpkeepRow
+
+ATTENTION = "Needs a person"
+#: Packages and targets that a line names.
+NAMED = 10
+_KINDS = {"lxc": "container", "qemu": "VM"}
+_OUTCOMES = {outcome.value: outcome for outcome in Outcome}
+#: States of a run or its parent that need a person: the word for the title, its tone, and what to do.
+_STOPS: dict[str, tuple[str, Tone, str]] = {
+    "missed": ("missed", "bad", "Nothing was patched. Run the schedule now, or wait for its next window."),
+    "blocked": ("blocked", "bad", "Nothing is patched until you resume or abort the earlier work."),
+    "failed": ("failed", "bad", "Fix what the reason names."),
+    "halted": ("halted", "bad", "Nothing more is patched, in later windows either, until you resume or abort it."),
+    "paused": ("paused", "warn", "Nothing more is patched until you resume or abort it."),
+    "awaiting_approval": ("awaits approval", "warn", "Read the plan and approve it."),
+    "expired": ("not approved", "bad", "Approve the next plan before its window opens."),
+    "aborted": ("aborted", "warn", ""),
+}
+_CHANGED = ("patched", "rebooted", "patched but not rebooted", "failed after the patch")
+_UNFINISHED = ("still running", "not finished", "not started")
+Status = Mapping[tuple[str, str], UpkeepRow]
+
+
+def page(tx: Tx, person: Person, limit: int, offset: int) -> tuple[list[ReportSummary], int]:
+    """Return a page of reports, newest first, and the total."""
+    rows, total = report_store.page(tx, person.teams, limit, offset)
+    return [ReportSummary(id=key, team_id=team, name=name, started_at=stamp(at)) for key, team, name, at in rows], total
+
+
+def build(tx: Tx, subject: Subject, now: datetime, children: Sequence[Child] | None = None) -> Report:
+    """Return the report as it stands now; pass ``children`` if they are read already."""
+    if children is None:
+        children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
+    targets = sorted(results.of_subject(tx, subject, children), key=lambda item: (-len(item.security), item.name))
+    status, zone = _status(tx, subject.team_id, now), _zone(tx, subject)
+    stops = list(_stops(subject))
+    attention = [*stops, *_problems(targets), *_duties(targets, status)]
+    sections = {
+        ATTENTION: attention,
+        "Patched": [_changed(item) for item in targets if item.result in _CHANGED],
+        "Checked": [_checked(item) for item in targets if item.result == "checked"],
+        "Nothing to install": [_item(item) for item in targets if item.result == "unchanged"],
+        "Not finished": [_item(item, item.reason) for item in targets if item.result in _UNFINISHED],
+        "Skipped": [_item(item, item.reason) for item in targets if item.result == "skipped"],
+        "Still pending": _pending(targets, status),
+        "What comes next": list(_outlook(subject, zone)),
+    }
+    remains = subject.parent is not None and subject.parent.status in OPEN
+    tones = {item.tone for item in attention}
+    severity: Severity = "failure" if "bad" in tones else "warning" if tones or remains else "success"
+    return Report(
+        id=subject.id,
+        team_id=subject.team_id,
+        name=wording.line(subject.name),
+        started_at=stamp(subject.started_at),
+        title=wording.line(_title(subject, stops, targets)),
+        severity=severity,
+        lead=wording.line(_lead(subject, children, attention, zone)),
+        sections=[
+            ReportSection(heading=heading, items=[_clean(item, zone) for item in items])
+            for heading, items in sections.items()
+            if items
+        ],
+        targets=targets,
+    )
+
+
+def package_lines(security: Sequence[str], others: Sequence[str], removed: Sequence[str]) -> list[str]:
+    """Return a line for security fixes, one for other updates, without versions, and one for removals."""
+    groups = (
+        ("security fix", security),
+        ("other update" if security else "update", [text.partition(" ")[0] for text in others]),
+        ("removed package", removed),
+    )
+    return [f"{counted(len(names), noun)}: {first_of(names, NAMED)}" for noun, names in groups if names]
+
+
+def _status(tx: Tx, team_id: str, now: datetime) -> Status:
+    reader = Person("", "", "", is_admin=False, roles={team_id: "viewer"})
+    rows, _ = patch_status.page(tx, reader, patch_status.TargetFilter(), patch_status.MAX_ROWS, 0, now)
+    # A node maintenance knows a host by the name of its node, which has no domain.
+    short = {("host", row.name.partition(".")[0]): row for row in rows if row.target == "host"}
+    return short | {(row.target, row.name): row for row in rows}
+
+
+def _zone(tx: Tx, subject: Subject) -> tzinfo | None:
+    window_id = subject.schedule.window_id if subject.schedule else ""
+    if not window_id and subject.parent and subject.parent.kind == "rollout":
+        window_id = rollout_store.get(tx, subject.parent.id).window_id
+    return wording.zone_of(tx, subject.team_id, window_id)
+
+
+def _title(subject: Subject, stops: Sequence[ReportItem], targets: Sequence[ReportTarget]) -> str:
+    counts = Counter(item.result for item in targets)
+    parts = [f"{counts[result]:,} {result}" for result in TONES if counts[result]]
+    if bare := sum(bool(item.unprotected) for item in targets):
+        parts.append(f"{bare:,} unprotected")
+    if found := sum(bool(item.security) for item in targets if item.result == "checked"):
+        parts.append(f"{found:,} with security updates")
+    stop = f" {stops[0].status}" if stops and stops[0].status else ""
+    return f"{subject.name}{stop}: {', '.join(parts) or ('nothing was patched' if stops else 'nothing to patch')}"
+
+
+def _lead(subject: Subject, children: Sequence[Child], attention: Sequence[ReportItem], zone: tzinfo | None) -> str:
+    period = wording.local(subject.started_at, zone)
+    end = max((child.finished_at for child in children if child.finished_at), default=None)
+    if any(child.status in OPEN for child in children):
+        period += ", still running"
+    elif end is not None and (until := wording.local(end, zone)) != period:
+        period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"
+    verdict = f"{counted(len(attention), 'thing needs', 'things need')} a person." if attention else "All is well."
+    note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
+    return f"{period}. {verdict} {note}"
+
+
+def _stops(subject: Subject) -> Iterator[ReportItem]:
+    """Yield what has stopped the work as a whole."""
+    parent, run = subject.parent, subject.run
+    path = f"/console/{parent.kind}s/{parent.id}" if parent else f"/console/schedules/{run and run.schedule_id}"
+    state, reason = (run.state, run.reason) if run and run.state in _STOPS else (subject.state, "")
+    if parent is not None and state == "blocked":
+        reason = f"The {parent.kind} of an earlier window is {subject.state}. {parent.reason}"
+    reason = reason or (parent.reason if parent else "")
+    if state in _STOPS:
+        word, tone, advice = _STOPS[state]
+        yield ReportItem(name=subject.name, status=word, tone=tone, lines=[reason], advice=advice, path=path)
+    elif reason == NO_WINDOW:
+        yield ReportItem(name=subject.name, status="blocked", tone="bad", advice=reason, path=path)
+    if parent is not None and parent.kind == "maintenance":
+        nodes = maintenance_store.progress_of(parent).nodes
+        if downtime := maintenance_plan.downtime(nodes):
+            yield ReportItem(name="Guests were down", tone="warn", lines=downtime, path=path)
+        if away := [node.name for node in nodes if node.drained]:
+            lines = [f"Still in maintenance: {', '.join(away)}."]
+            yield ReportItem(name="Guests are not back", tone="bad", lines=lines, path=path)
+
+
+def _problems(targets: Sequence[ReportTarget]) -> Iterator[ReportItem]:
+    """Yield the targets that have failed or were left out, the worst first."""
+    troubled = [item for item in targets if TONES[item.result] in {"bad", "warn"}]
+    for item in sorted(troubled, key=lambda item: (item.result == "rolled back", TONES[item.result] != "bad")):
+        outcome = None if item.outcome in GOOD else _OUTCOMES.get(item.outcome)
+        undone = package_lines(item.security, item.others, ()) if item.result == "rolled back" else []
+        lines = [item.reason or (outcome.meaning if outcome else ""), *(f"Undone: {line}" for line in undone)]
+        lines += [f"It has no snapshot or backup: {item.unprotected}"] * bool(item.unprotected)
+        advice = outcome.remedy.replace("ORDER", item.order_id).replace("`", "'") if outcome else ""
+        yield replace(_item(item, *lines), advice=advice)
+
+
+def _duties(targets: Sequence[ReportTarget], status: Status) -> Iterator[ReportItem]:
+    """Yield what is left to a person on targets whose orders went well."""
+    waiting = []
+    for item in (item for item in targets if TONES[item.result] == "ok"):
+        row = status.get((item.target, item.name))
+        if item.unprotected:
+            advice = "It could not have been rolled back. Give it a storage with snapshots, or a backup."
+            yield replace(_item(item, item.unprotected), status="patched unprotected", tone="warn", advice=advice)
+        if row and row.restart_required and not item.rebooted:
+            why = f"Because of {first_of(row.restart_why, NAMED)}." if row.restart_why else ""
+            advice = "Its updates take effect after a reboot."
+            yield replace(_item(item, why), status="needs a reboot", tone="warn", advice=advice, path=_page(row))
+        waiting += [row] if row and row.security else []
+    if waiting:
+        yield replace(_waiting(waiting), advice="Install them, or remove the holds that keep them back.")
+
+
+def _waiting(rows: Sequence[UpkeepRow], where: str = "") -> ReportItem:
+    targets = guests_and_hosts(len(rows), sum(row.target == "host" for row in rows))
+    lines = [first_of([row.name for row in rows], NAMED)]
+    name = f"Security updates wait on {targets} {where}"
+    return ReportItem(name=name, tone="warn", lines=lines, path="/console/updates")
+
+
+def _changed(item: ReportTarget) -> ReportItem:
+    facts = ["Rebooted."] * item.rebooted + ["No snapshot or backup."] * bool(item.unprotected) + item.notes
+    reason = item.reason if TONES[item.result] == "ok" else ""
+    return _item(item, *package_lines(item.security, item.others, item.removed), " ".join([*facts, reason]))
+
+
+def _checked(item: ReportTarget) -> ReportItem:
+    lines = package_lines(item.security, item.others, item.removed)
+    word = "security updates wait" if item.security else "updates wait" if lines else "no updates"
+    return replace(_item(item, *lines), status=word, tone="warn" if item.security else "plain" if lines else "ok")
+
+
+def _pending(targets: Sequence[ReportTarget], status: Status) -> list[ReportItem]:
+    """Return what waits or is unknown on the targets, and the security updates of the rest of the team."""
+    rows = [(item, status.get((item.target, item.name))) for item in targets]
+    found = [
+        ReportItem(
+            name=item.name,
+            place=_place(item),
+            status="unknown" if row.state == "unknown" else "security updates" if row.security else "updates",
+            tone="warn" if row.security else "plain",
+            lines=[_numbers(row), row.why if TONES[item.result] == "ok" or not row.pending else ""],
+            path=_page(row),
+        )
+        for item, row in rows
+        if row and row.state != "up_to_date" and item.result != "checked"
+    ]
+    found.sort(key=lambda item: item.tone != "warn")
+    own = {_page(row) for _, row in rows if row}
+    others = {_page(row): row for row in status.values() if row.security and _page(row) not in own}
+    return [_waiting(list(others.values()), "outside this report"), *found] if others else found
+
+
+def _numbers(row: UpkeepRow) -> str:
+    security = f", of which {counted(row.security, 'is a security fix', 'are security fixes')}" if row.security else ""
+    return f"{counted(row.pending, 'update')}{security}." if row.pending else ""
+
+
+def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
+    parent, schedule = subject.parent, subject.schedule
+    if parent is not None and parent.status in OPEN and subject.state not in _STOPS:
+        path = f"/console/{parent.kind}s/{parent.id}"
+        yield ReportItem(name=f"The {parent.kind} is not finished", lines=[parent.reason], path=path)
+    elif parent is not None and parent.kind == "rollout" and request_of(parent).policy.mode == "dry-run":
+        yield ReportItem(name="This was a check; nothing was installed")
+    if schedule is not None:
+        at = schedule.next_at
+        name = f"Next night: {wording.local(at, zone)}" if at else "No further night is planned"
+        yield ReportItem(name=name, path=f"/console/schedules/{schedule.id}")
+
+
+def _item(item: ReportTarget, *lines: str) -> ReportItem:
+    path = f"/console/orders/{item.order_id}" if item.order_id else ""
+    return ReportItem(
+        name=item.name, place=_place(item), status=item.result, tone=TONES[item.result], lines=list(lines), path=path
+    )
+
+
+def _place(item: ReportTarget) -> str:
+    kind, _, vmid = item.target.partition(":")
+    return f"{_KINDS[kind]} {vmid} on {item.node}" if kind in _KINDS else "host"
+
+
+def _page(row: UpkeepRow) -> str:
+    return f"/console/guests/{row.guest_id}" if row.guest_id else f"/console/agents/{row.agent_id}"
+
+
+def _clean(item: ReportItem, zone: tzinfo | None) -> ReportItem:
+    lines = [wording.line(wording.with_local_times(text, zone)) for text in item.lines if text.strip()]
+    return replace(item, name=wording.line(item.name), place=wording.line(item.place), lines=lines)

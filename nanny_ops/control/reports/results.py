@@ -1,0 +1,188 @@
+"""What has happened to each target, from its orders and from what its rollout or node maintenance knows of it."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store.patch_status_store import host_key, target_key
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.patching.package import GONE
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.reports.store import Change, Child
+from nanny_ops.control.reports.subject import Subject
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+from nanny_ops.protocol.plural import counted
+from nanny_ops.protocol.report import ReportTarget, Tone, first_of
+from nanny_ops.protocol.rollout import MAX_TARGETS
+
+#: Every result, in the order of a title. ``bad`` and ``warn`` need a person.
+TONES: dict[str, Tone] = {
+    "patched": "ok",
+    "checked": "ok",
+    "rebooted": "ok",
+    "rolled back": "bad",
+    "failed": "bad",
+    "failed after the patch": "bad",
+    "refused": "bad",
+    "partly done": "bad",
+    "patched but not rebooted": "warn",
+    "left out": "warn",
+    "cancelled": "warn",
+    "unchanged": "ok",
+    "still running": "plain",
+    "not finished": "plain",
+    "not started": "plain",
+    "skipped": "plain",
+}
+_BY_OUTCOME: dict[str | None, str] = {
+    Outcome.ROLLED_BACK: "rolled back",
+    Outcome.REFUSED: "refused",
+    Outcome.PARTIAL: "partly done",
+    Outcome.CANCELLED: "cancelled",
+}
+#: Reasons for which a selection leaves a target out as intended.
+_INTENDED = frozenset({"excluded", "stopped", "template", "gone"})
+#: Services and files that a note names.
+NAMED = 5
+
+
+@dataclass
+class _Facts:
+    """A target; ``state`` and ``step`` as in a rollout, and empty for an order that an agent holds."""
+
+    name: str
+    target: str
+    node: str
+    state: str = ""
+    step: str = "patch"
+    outcome: str = ""
+    reason: str = ""
+    patch: Child | None = None
+    reboot: Child | None = None
+    notes: list[str] = field(default_factory=list)
+
+
+def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[ReportTarget]:
+    """Return the result of each target, without those that an earlier run has finished."""
+    found = dict(_planned(tx, subject))
+    for child in children:
+        key = target_key(child.agent_id, child.target)
+        key = key if child.target == "host" else f"{child.scope}/{key}"
+        if child.kind in {"patch", "reboot"} and not child.is_probe:
+            name = child.hostname if child.target == "host" else child.guest or child.target
+            facts = found.setdefault(key, _Facts(name, child.target, child.hostname))
+            if not (facts.state and child.started_at is None and child.status != Status.FAILED):
+                setattr(facts, child.kind, child)
+    ids = [facts.patch.id for facts in found.values() if facts.patch]
+    changes, details = report_store.changes(tx, ids), report_store.details(tx, ids)
+    results = [
+        _to_target(facts, changes.get(order_id, []), details.get(order_id, {}))
+        for facts in found.values()
+        for order_id in [facts.patch.id if facts.patch else ""]
+        if facts.patch or facts.reboot or facts.state != "succeeded"
+    ]
+    return results + _left_out(tx, subject, {(item.target, item.name) for item in results})
+
+
+def packages(changes: Sequence[Change]) -> tuple[list[str], list[str], list[str]]:
+    """Return security fixes, other updates and removed packages, the first two with their versions."""
+    kept = [(f"{item.name} {item.version}".strip(), item.security) for item in changes if item.action not in GONE]
+    return (
+        [text for text, security in kept if security],
+        [text for text, security in kept if not security],
+        [item.name for item in changes if item.action in GONE],
+    )
+
+
+def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
+    if subject.parent is None:
+        return
+    if subject.parent.kind == "maintenance":
+        for node in maintenance_store.progress_of(subject.parent).nodes:
+            halts = node.state == "running" and subject.state == "halted"
+            state = "succeeded" if node.state == "done" else "pending" if halts else node.state
+            step = "reboot" if node.patched else "patch"
+            yield host_key(node.agent_id), _Facts(node.name, "host", node.name, state, step, reason=node.reason)
+        return
+    for row in rollout_store.target_page(tx, subject.parent.id, MAX_TARGETS, 0)[0]:
+        is_host = row.target.startswith("host")
+        facts = _Facts(row.name, "host" if is_host else row.target, row.node, row.state, row.step, row.outcome or "")
+        yield row.target if is_host else f"{row.scope}/{row.target}", replace(facts, reason=row.reason)
+
+
+def _left_out(tx: Tx, subject: Subject, known: set[tuple[str, str]]) -> list[ReportTarget]:
+    """Return the targets that a rollout's plan has left out, except templates."""
+    if subject.parent is None or subject.parent.kind != "rollout":
+        return []
+    return [
+        ReportTarget(
+            **{name: item[name] for name in ("name", "target", "node", "reason")},
+            result="skipped" if item["why"] in _INTENDED else "refused" if item["why"] == "refused" else "left out",
+        )
+        for item in rollout_store.get_plan(tx, subject.parent.id)[1]
+        if item["why"] != "template" and (item["target"], item["name"]) not in known
+    ]
+
+
+def _to_target(facts: _Facts, changes: Sequence[Change], details: Mapping[str, Any]) -> ReportTarget:
+    patch, (security, others, removed) = facts.patch, packages(changes)
+    result = _result(facts, changed=bool(changes))
+    rebooted = facts.reboot is not None and facts.reboot.outcome in GOOD
+    # The last order has the reason, unless the rollout has come to a verdict of its own.
+    last = facts.reboot if result == "failed after the patch" and facts.step == "reboot" and facts.reboot else patch
+    by_order = last is not None and last.outcome not in GOOD and result not in {"not started", "left out"}
+    outcome, reason = (last.outcome or "", last.reason) if last and by_order else (facts.outcome, facts.reason)
+    return ReportTarget(
+        name=facts.name,
+        target=facts.target,
+        node=facts.node,
+        result=result,
+        outcome=outcome or (patch and patch.outcome) or "",
+        reason="" if TONES[result] == "ok" and patch and reason == patch.reason else reason,
+        order_id=last.id if last else "",
+        security=security,
+        others=others,
+        removed=removed,
+        rebooted=rebooted,
+        unprotected=(patch and patch.unprotected) or "",
+        notes=_notes(details, rebooted=rebooted) if patch and patch.mode == "apply" and patch.outcome in GOOD else [],
+    )
+
+
+def _result(facts: _Facts, *, changed: bool) -> str:
+    patch, state = facts.patch, facts.state
+    if patch is not None and patch.status in OPEN:
+        return "still running" if patch.status == Status.RUNNING else "not started"
+    if patch is not None and patch.outcome not in GOOD:
+        if patch.outcome in {Outcome.BLOCKED, Outcome.EXPIRED} and state in {"pending", "missed", "skipped"}:
+            return "not started" if state == "pending" else "left out"
+        return _BY_OUTCOME.get(patch.outcome, "failed")
+    if patch is None and facts.step == "patch":
+        failed = _BY_OUTCOME.get(facts.outcome, "failed" if state == "failed" else "left out")
+        return failed if state in {"failed", "missed"} else "skipped" if state == "skipped" else "not started"
+    if state == "failed":
+        return "failed after the patch"
+    if state == "missed" or (state == "skipped" and facts.step == "reboot"):
+        return "patched but not rebooted"
+    if state in {"pending", "running"} and facts.step == "reboot":
+        return "not finished"
+    if patch is None:
+        return "rebooted" if facts.reboot else "not finished"
+    if patch.mode == "dry-run":
+        return "checked"
+    return "patched" if changed or patch.outcome == Outcome.OK else "unchanged"
+
+
+def _notes(details: Mapping[str, Any], *, rebooted: bool) -> list[str]:
+    notes = []
+    if (kind := (details.get("protection") or {}).get("kind", "none")) != "none":
+        notes.append(f"Protected by a {kind}.")
+    if restarted := details.get("restarted"):
+        notes.append(f"Restarted {first_of(restarted, NAMED)}.")
+    if services := [] if rebooted else details.get("services"):
+        notes.append(f"Still running old code: {first_of(services, NAMED)}.")
+    if files := details.get("conffiles"):
+        notes.append(f"{counted(len(files), 'new configuration file')} to merge: {first_of(files, NAMED)}.")
+    return notes

@@ -1,0 +1,166 @@
+"""What a report reads: runs, the orders of their work, and the results of these."""
+
+from collections import defaultdict
+from collections.abc import Collection
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from sqlalchemy import ColumnElement, Select, false, func, select, union_all
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents, operations, package_changes, patch_reports
+from nanny_ops.control.db.tables.proxmox import guests, nodes
+from nanny_ops.control.db.tables.rollout import rollouts
+from nanny_ops.control.db.tables.schedule import offline_orders, schedule_runs, schedules
+from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.control.patching.store import unprotected_store
+from nanny_ops.control.schedules.store.schedule_run_store import Run
+from nanny_ops.protocol.operation import OPEN
+
+_SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
+_GUEST = select(func.max(guests.c.name)).where(guests.c.scope == _SCOPE, guests.c.vmid == operations.c.vmid)
+_WITH_AGENTS = operations.join(agents, agents.c.id == operations.c.agent_id)
+_MODE = operations.c.request["mode"].as_string()
+_MODE_OF_POLICY = operations.c.request["policy"]["mode"].as_string()
+_SCHEDULE = func.coalesce(operations.c.request["schedule_id"].as_string(), "")
+
+
+class Child(NamedTuple):
+    """An order of a rollout, a node maintenance or an agent's schedule."""
+
+    id: str
+    kind: str
+    target: str
+    status: str
+    outcome: str | None
+    reason: str
+    mode: str | None
+    hostname: str
+    guest: str | None
+    unprotected: str | None
+    agent_id: str
+    scope: str
+    #: Whether it only runs the probes of a target that was patched before.
+    is_probe: bool | None
+    started_at: datetime | None
+    finished_at: datetime | None
+
+
+class Change(NamedTuple):
+    """A package in the result of a patch."""
+
+    name: str
+    version: str
+    action: str
+    security: bool | None
+
+
+def get_run(tx: Tx, run_id: str) -> Run | None:
+    """Find a run of any team."""
+    return _newest_run(tx, schedule_runs.c.id == run_id)
+
+
+def run_of_parent(tx: Tx, schedule_id: str, order_id: str, at: datetime) -> Run | None:
+    """Find the last run until an instant in which a schedule's rollout or node maintenance has worked."""
+    runs = schedule_runs.c
+    return _newest_run(tx, runs.schedule_id == schedule_id, runs.order_id == order_id, runs.start_at <= at)
+
+
+def run_of_offline_order(tx: Tx, order_id: str) -> Run | None:
+    """Find the run of an order that an agent holds in its schedule."""
+    held = tx.connection.execute(select(offline_orders.c["schedule_id", "occurrence"]).filter_by(id=order_id)).first()
+    runs = schedule_runs.c
+    return None if held is None else _newest_run(tx, runs.schedule_id == held[0], runs.occurrence == held[1])
+
+
+def _newest_run(tx: Tx, *conditions: ColumnElement[bool]) -> Run | None:
+    query = select(schedule_runs).where(*conditions).order_by(schedule_runs.c.start_at.desc()).limit(1)
+    row = tx.connection.execute(query).first()
+    return None if row is None else Run(**row._mapping)
+
+
+def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Child]:
+    """Return the orders of a parent, oldest first: all, or those of one run with those that agents held for it."""
+    query = select(
+        *operations.c["id", "kind", "target", "status", "outcome", "reason"],
+        _MODE,
+        agents.c.hostname,
+        _GUEST.scalar_subquery(),
+        unprotected_store.CAUSE,
+        operations.c.agent_id,
+        _SCOPE,
+        operations.c.request["dry_run_probes"].as_boolean(),
+        *operations.c["started_at", "finished_at"],
+    )
+    query = query.select_from(_WITH_AGENTS).where(operations.c.team_id == team_id, _belongs(tx, parent_id, run))
+    return list(map(Child._make, tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))))
+
+
+def has_open_child(tx: Tx, parent_id: str, run: Run | None) -> bool:
+    """Return whether one of :func:`children` has not ended."""
+    query = select(operations.c.id).where(_belongs(tx, parent_id, run), operations.c.status.in_(OPEN))
+    return tx.connection.execute(query.limit(1)).first() is not None
+
+
+def _belongs(tx: Tx, parent_id: str, run: Run | None) -> ColumnElement[bool]:
+    own = operations.alias()
+    placed = select(own.c.id).where(own.c.parent_id == parent_id if parent_id else false())
+    if run is None:
+        return operations.c.id.in_(placed)
+    runs = schedule_runs.c
+    later = select(func.min(runs.start_at)).where(
+        runs.schedule_id == run.schedule_id, runs.order_id == parent_id, runs.start_at > run.start_at
+    )
+    placed = placed.where(own.c.created_at >= run.start_at)
+    if (until := tx.connection.execute(later).scalar()) is not None:
+        placed = placed.where(own.c.created_at < until)
+    held = select(offline_orders.c.id).filter_by(schedule_id=run.schedule_id, occurrence=run.occurrence)
+    return operations.c.id.in_(union_all(placed, held))
+
+
+def changes(tx: Tx, order_ids: Collection[str]) -> dict[str, list[Change]]:
+    """Return the packages of patches, by name."""
+    found = defaultdict[str, list[Change]](list)
+    columns = package_changes.c["operation_id", "name", "version", "action", "security"]
+    for chunk in chunks(sorted(order_ids)):
+        for order_id, *values in tx.connection.execute(
+            select(*columns).where(package_changes.c.operation_id.in_(chunk))
+        ):
+            found[order_id].append(Change(*values))
+    return {order_id: sorted(listed, key=lambda change: change.name) for order_id, listed in found.items()}
+
+
+def details(tx: Tx, order_ids: Collection[str]) -> dict[str, dict[str, Any]]:
+    """Return what patches report beside their packages."""
+    query = select(patch_reports.c["operation_id", "body"])
+    return {
+        row.operation_id: row.body
+        for chunk in chunks(sorted(order_ids))
+        for row in tx.connection.execute(query.where(patch_reports.c.operation_id.in_(chunk)))
+    }
+
+
+def guest_of(tx: Tx, order_id: str) -> str:
+    """Return the name of the guest that an order is for, empty if there is none."""
+    query = select(_GUEST.scalar_subquery()).select_from(_WITH_AGENTS).where(operations.c.id == order_id)
+    return tx.connection.execute(query).scalar() or ""
+
+
+def zones_of_nodes(tx: Tx, team_id: str) -> list[str]:
+    """Return the time zone that each node of a team reports."""
+    query = select(nodes.c.body["timezone"].as_string()).where(nodes.c.team_id == team_id, nodes.c.gone_at.is_(None))
+    return list(filter(None, tx.connection.execute(query).scalars()))
+
+
+def page(tx: Tx, teams: Collection[str], limit: int, offset: int) -> tuple[list[tuple[str, str, str, datetime]], int]:
+    """Return ID, team, name and start of runs and of work without a schedule, newest first, and the total."""
+    runs: Select[Any] = select(schedule_runs.c.id, schedules.c.team_id, schedules.c.name, schedule_runs.c.start_at)
+    runs = runs.join(schedules).where(schedules.c.team_id.in_(teams), schedule_runs.c.state != "skipped")
+    name = func.coalesce(func.nullif(rollouts.c.name, ""), operations.c.kind)
+    is_maintenance = (operations.c.kind == "maintenance") & (_MODE_OF_POLICY == "apply") & (_SCHEDULE == "")
+    once = select(operations.c.id, operations.c.team_id, name, operations.c.created_at).outerjoin(rollouts)
+    once = once.where(operations.c.agent_id.is_(None), operations.c.team_id.in_(teams))
+    both = union_all(runs, once.where((rollouts.c.schedule_id == "") | is_maintenance)).subquery()
+    rows = tx.connection.execute(select(both).order_by(both.c.start_at.desc(), both.c.id).limit(limit).offset(offset))
+    found = [(row.id, row.team_id, row.name, row.start_at) for row in rows]
+    return found, tx.connection.execute(select(func.count()).select_from(both)).scalar_one()

@@ -1,0 +1,120 @@
+"""The work that a report is about, and when that work is over."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.rollouts.state import request_of
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.schedules.store.schedule_run_store import Run
+from nanny_ops.control.schedules.store.schedule_store import Schedule
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.operation import OPEN
+
+PARENTS = ("rollout", "maintenance")
+#: Events after which work may be over.
+_OF_RUN = frozenset(f"schedule.{name}" for name in ("opened", "closed", "blocked", "failed", "missed"))
+_OF_PARENT = frozenset(f"{kind}.{name}" for kind in PARENTS for name in ("ended", "halted", "waiting", "paused"))
+_OF_CHILD = frozenset({"patch.ended", "reboot.ended", "drain.ended"})
+
+
+@dataclass(frozen=True)
+class Subject:
+    """A schedule's run with its rollout or node maintenance, if it has one; or such a parent without a schedule."""
+
+    id: str
+    team_id: str
+    name: str
+    started_at: datetime
+    parent: StoredOrder | None = None
+    #: The state of the parent.
+    state: str = ""
+    run: Run | None = None
+    schedule: Schedule | None = None
+
+    @property
+    def parent_id(self) -> str:
+        """Return the ID of the parent, empty if there is none."""
+        return self.parent.id if self.parent else ""
+
+
+def get(tx: Tx, person: Person, key: str, now: datetime) -> Subject:
+    """Return a run by its ID or that of its parent, or a parent without a schedule. Raises NotFound."""
+    found = _of_run(tx, report_store.get_run(tx, key)) or _of_parent(tx, key, now)
+    if found is None or found.team_id not in person.teams:
+        raise NotFound(f"There is no report {key[:64]!r}; 'nanny-ops report --list' lists them.")
+    return found
+
+
+def of_event(tx: Tx, record: Mapping[str, Any], at: datetime) -> Subject | None:
+    """Return the work that may be over after a fleet event."""
+    kind, detail = record["kind"], record["detail"]
+    if kind in _OF_RUN:
+        return _of_run(tx, report_store.get_run(tx, detail.get("run_id", "")))
+    if kind in _OF_PARENT:
+        return _of_parent(tx, record["id"], at)
+    if kind not in _OF_CHILD:
+        return None
+    if detail.get("batch_id"):
+        return _of_parent(tx, detail["batch_id"], at)
+    return _of_run(tx, report_store.run_of_offline_order(tx, detail.get("operation_id", "")))
+
+
+def is_over(tx: Tx, subject: Subject) -> bool:
+    """Return whether nothing runs, and nothing more will start without a person or another window."""
+    parent, run = subject.parent, subject.run
+    if report_store.has_open_child(tx, subject.parent_id, run):
+        return False
+    if parent is None or parent.status not in OPEN or subject.state == "halted" or (run and run.state == "blocked"):
+        return True
+    if run is not None and not run.is_open:
+        # A node maintenance gives its node the guests back even after the window has closed.
+        return parent.kind == "rollout" or subject.state == "paused"
+    if subject.state == "waiting":  # which is also the state of a rollout that has not begun
+        return bool(report_store.children(tx, subject.team_id, parent.id, run))
+    return subject.state == "paused" and parent.kind == "rollout" and bool(request_of(parent).until)
+
+
+def has_unread_result(tx: Tx, subject: Subject) -> bool:
+    """Return whether the last order of a rollout has ended, and the rollout has yet to evaluate it."""
+    parent = subject.parent
+    if parent is None or parent.kind != "rollout" or parent.status not in OPEN:
+        return False
+    running = any(ring["running"] for ring in rollout_store.counts(tx, parent.id).values())
+    return running and not report_store.has_open_child(tx, parent.id, None)
+
+
+def _of_run(tx: Tx, run: Run | None) -> Subject | None:
+    if run is None or (schedule := schedule_store.get(tx, run.schedule_id)) is None:
+        return None
+    parent = order_store.find(tx, run.order_id) if run.order_id else None
+    state = _describe(tx, parent)[0] if parent else ""
+    return Subject(run.id, schedule.team_id, schedule.name, run.start_at, parent, state, run, schedule)
+
+
+def _of_parent(tx: Tx, order_id: str, at: datetime) -> Subject | None:
+    parent = order_store.find(tx, order_id)
+    if parent is None or parent.kind not in PARENTS:
+        return None
+    state, name, schedule_id = _describe(tx, parent)
+    if schedule_id:
+        return _of_run(tx, report_store.run_of_parent(tx, schedule_id, parent.id, at))
+    return Subject(parent.id, parent.team_id, name or parent.kind, parent.created_at, parent, state)
+
+
+def _describe(tx: Tx, parent: StoredOrder) -> tuple[str, str, str]:
+    """Return state, name and schedule of a parent."""
+    if parent.kind == "rollout":
+        rollout = rollout_store.get(tx, parent.id)
+        return rollout.state, rollout.name, rollout.schedule_id
+    progress = maintenance_store.progress_of(parent)
+    names = ", ".join(node.name for node in progress.nodes)[:255]
+    return progress.state, names, parent.request_as(maintenance_store.Origin).schedule_id

@@ -1,0 +1,57 @@
+"""Texts of machines and times, as reports and messages show them."""
+
+import re
+from collections import Counter
+from contextlib import suppress
+from datetime import UTC, datetime, tzinfo
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.windows import store as window_store
+from nanny_ops.control.windows.local_time import find_zone
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.redaction import masked
+
+#: Characters of a line.
+LINE = 500
+#: Windows of a team that decide about its time zone.
+MAX_WINDOWS = 100
+#: Characters that reorder the text after them.
+_REORDERING = re.compile("[\u202a-\u202e\u2066-\u2069]")
+_UTC_TIME = re.compile(r"\b(\d{4}-\d\d-\d\d[T ]\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b")
+
+
+def line(text: str) -> str:
+    """Return a text as one line of bounded length, without control characters and known secrets."""
+    clean = masked(_REORDERING.sub("\ufffd", plain(" ".join(text.split()))).encode()).decode(errors="replace")
+    return clean if len(clean) <= LINE else f"{clean[: LINE - 1]}…"
+
+
+def zone_of(tx: Tx, team_id: str, window_id: str = "") -> tzinfo | None:
+    """Return the time zone of a window, else that of most of the team's windows or nodes; None is this machine's."""
+    own = window_store.get(tx, window_id) if window_id else None
+    windows = [own] if own else window_store.page(tx, [team_id], MAX_WINDOWS, 0)[0]
+    names = [window.request.get("time_zone") or "UTC" for window in windows] or report_store.zones_of_nodes(tx, team_id)
+    for name, _ in Counter(names).most_common():
+        with suppress(ValidationFailed):
+            return find_zone(name)
+    return None
+
+
+def local(at: datetime, zone: tzinfo | None) -> str:
+    """Write a time as ``Sat 31 Jan, 03:00 CET``."""
+    shown = at.astimezone(zone)
+    return f"{shown:%a} {shown.day} {shown:%b, %H:%M %Z}"
+
+
+def with_local_times(text: str, zone: tzinfo | None) -> str:
+    """Replace the times in a text that are written in UTC."""
+
+    def convert(match: re.Match[str]) -> str:
+        try:
+            return local(datetime.fromisoformat(match[1]).replace(tzinfo=UTC), zone)
+        except (ValueError, OverflowError):
+            return match[0]
+
+    return _UTC_TIME.sub(convert, text)

@@ -1,0 +1,139 @@
+"""Reports: what a schedule's run, a rollout or a node maintenance has done, for people and for programs."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from textwrap import fill
+from typing import Literal
+
+from nanny_ops.protocol.notification import Severity
+from nanny_ops.protocol.plural import counted
+
+Tone = Literal["ok", "warn", "bad", "plain"]
+TONE_OF: dict[Severity, Tone] = {"info": "plain", "success": "ok", "warning": "warn", "failure": "bad"}
+#: Items of a shortened section, and names of one item in it.
+MAX_ITEMS, MAX_NAMES = 12, 40
+#: Columns of the text form.
+WIDTH = 100
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReportItem:
+    """What there is to say about a target, or about the work as a whole; ``path`` is its page in the console."""
+
+    name: str
+    #: Such as ``container 101 on pve1``.
+    place: str = ""
+    status: str = ""
+    tone: Tone = "plain"
+    lines: list[str] = field(default_factory=list)
+    advice: str = ""
+    path: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReportSection:
+    """Items under a heading."""
+
+    heading: str
+    items: list[ReportItem]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReportTarget:
+    """The result of a host or guest; packages are written as name and version."""
+
+    name: str
+    #: ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``.
+    target: str
+    node: str
+    #: Such as ``patched``, ``rolled back`` or ``skipped``.
+    result: str
+    outcome: str = ""
+    reason: str = ""
+    order_id: str = ""
+    #: What its order has installed, would install, or has undone: security fixes, other updates, and removals.
+    security: list[str] = field(default_factory=list)
+    others: list[str] = field(default_factory=list)
+    removed: list[str] = field(default_factory=list)
+    rebooted: bool = False
+    #: Why it was patched without the snapshot or backup that was asked for.
+    unprotected: str = ""
+    notes: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReportSummary:
+    """A report in a list; its ID is that of a schedule's run, or of a rollout or node maintenance without one."""
+
+    id: str
+    team_id: str
+    name: str
+    started_at: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Report(ReportSummary):
+    """A report. Its texts have local times; what they call pending is pending now."""
+
+    title: str
+    severity: Severity
+    #: When the work took place, and whether it needs a person.
+    lead: str
+    sections: list[ReportSection]
+    targets: list[ReportTarget]
+
+
+def shorten(sections: Sequence[ReportSection]) -> list[ReportSection]:
+    """Return sections that stay readable for any fleet: equal items of a long one are merged, the rest only named."""
+    return [replace(section, items=_shorten(section.items)) for section in sections]
+
+
+def as_text(sections: Sequence[ReportSection], address: str) -> str:
+    """Write sections as plain text; ``address`` is the control plane's. Only what needs a person has links."""
+    blocks = []
+    for section in sections:
+        lines = [section.heading.upper()]
+        for item in section.items:
+            head = item.name + f" ({item.place})" * bool(item.place) + f": {item.status}" * bool(item.status)
+            lines += [_wrap(head, "- "), *(_wrap(line, "  ") for line in (*item.lines, item.advice) if line)]
+            lines += [f"  {address}{item.path}"] if item.path and item.advice else []
+        blocks.append("\n".join(lines))
+    return "\n\n".join(blocks)
+
+
+def first_of(names: Sequence[str], limit: int) -> str:
+    """Return the first names, and the number of the others."""
+    return ", ".join(names[:limit]) + (f" and {len(names) - limit:,} more" if names[limit:] else "")
+
+
+def guests_and_hosts(total: int, hosts: int) -> str:
+    """Write a number of targets, some of which are hosts, as ``2 guests and 1 host``."""
+    return " and ".join(counted(number, noun) for number, noun in ((total - hosts, "guest"), (hosts, "host")) if number)
+
+
+def _shorten(items: list[ReportItem]) -> list[ReportItem]:
+    if len(items) <= MAX_ITEMS:
+        return items
+    groups: dict[tuple[str, ...], list[ReportItem]] = {}
+    for item in items:
+        groups.setdefault((item.status, *item.lines), []).append(item)
+    alike = list(groups.values())
+    rest: dict[str, list[ReportItem]] = {}
+    for item in (item for group in alike[MAX_ITEMS:] for item in group):
+        rest.setdefault(item.status, []).append(replace(item, lines=["The full report has the details."], advice=""))
+    return [_merge(group) for group in (*alike[:MAX_ITEMS], *rest.values())]
+
+
+def _merge(group: list[ReportItem]) -> ReportItem:
+    if len(group) == 1:
+        return group[0]
+    names = first_of([item.name for item in group], MAX_NAMES)
+    advice = group[0].advice if all(item.advice == group[0].advice for item in group) else ""
+    name = guests_and_hosts(len(group), sum(item.place == "host" for item in group))
+    return replace(group[0], name=name, place="", lines=[names, *group[0].lines], advice=advice, path="")
+
+
+def _wrap(text: str, indent: str) -> str:
+    return fill(
+        text, WIDTH, initial_indent=indent, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
+    )

@@ -1,0 +1,71 @@
+"""How soon a dead node is noticed, with agents that read Proxmox VE only when they are asked."""
+
+from datetime import datetime, timedelta
+
+import pytest
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import node_watch
+from nanny_ops.protocol.feature import ANNOUNCED
+from tests.unit.control.fleet.site import Site
+
+
+class Watched(Site):
+    """Each agent reports the cluster only if the last answer has told it to, as the real one does."""
+
+    def __init__(self, database: Database, now: datetime) -> None:
+        super().__init__(database, now)
+        self.reports_cluster = {node: self.says(node).reports_cluster for node in self.nodes}
+        self.mute, self.asked = set[str](), list[str]()
+        self.beat()
+        self._seq = database.read_now(event_store.last_seq)
+
+    def beat(self) -> None:
+        for node in set(self.nodes) - self.dead - self.mute:
+            key, values = self.agents[node].id, {"last_seen": self.now, "features": list(ANNOUNCED)}
+            self.database.write_now(lambda tx, key=key, values=values: agent_store.change(tx, key, **values))
+
+    def read(self, node: str) -> None:
+        self.now -= timedelta(seconds=59)  # `says` takes a minute
+        self.reports_cluster[node] = self.says(node, cluster=self.reports_cluster[node]).reports_cluster
+
+    def run(self, seconds: int) -> list[str]:
+        """Return the events of the fleet in this time."""
+        told, end = [], self.now + timedelta(seconds=seconds - node_watch.INTERVAL)
+        while self.now < end:
+            self.now += timedelta(seconds=node_watch.INTERVAL)
+            self.beat()
+            self.database.write_now(lambda tx: node_watch.ask(tx, self.now))
+            while found := self.database.read_now(lambda tx: event_store.after(tx, self._seq, 1)):
+                self._seq = found[0].seq
+                if found[0].kind == "ask":
+                    self.asked.append(found[0].subject.removeprefix("agent-"))
+                    self.read(self.asked[-1])
+                else:
+                    told.append(f"{found[0].kind} {found[0].payload['record']['name']}")
+        return told
+
+
+@pytest.fixture
+def site(database: Database, now: datetime) -> Watched:
+    return Watched(database, now)
+
+
+@pytest.mark.parametrize("node", ["pve1", "pve2"], ids=["the reporter", "another node"])
+def test_a_dead_node_is_reported_within_two_minutes_and_so_is_its_return(site: Watched, node: str) -> None:
+    assert (site.run(120), site.asked) == ([], [])
+    site.dead.add(node)
+    assert site.run(105) == [f"node.offline {node}"]
+    site.asked.clear()
+    assert (site.run(300), site.asked) == ([], [])
+    site.dead.clear()
+    site.read(node)
+    assert site.run(45) == [f"node.online {node}"]
+
+
+def test_a_stopped_agent_is_no_dead_node_and_costs_few_readings(site: Watched) -> None:
+    site.mute.add("pve1")
+    assert site.run(600) == []
+    assert 2 <= len(site.asked) <= 5

@@ -1,0 +1,144 @@
+"""The report: what it says of a simulated night, and when it is sent."""
+
+from datetime import timedelta
+from typing import Any
+
+from nanny_ops.control.notifications import message, outbox
+from nanny_ops.control.orders import parent
+from nanny_ops.protocol.clock import parse_stamp
+from nanny_ops.protocol.patch_report import Protection
+from nanny_ops.protocol.report import ReportItem, ReportSection
+from tests.unit.control.notifications.conftest import Site
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
+
+TOLERANT = [{"max_failures": 5}]
+
+
+def watch(site: Site, night: ScheduledFleet, *spans: float) -> list[dict[str, Any]]:
+    """Let time pass, and read the events after each span, as the notifier does."""
+    for seconds in spans:
+        night.run(seconds)
+        site.now = night.now
+        site.queued()
+    return site.queued()
+
+
+def test_it_says_what_needs_a_person_and_then_what_was_done(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.add_cluster("more", ["pve2"], {"shop": "web", "off": "web"})
+    night.change_window(cron="0 4 * * *", time_zone="Europe/Berlin")
+    night.report("off", status="stopped")
+    night.machines["web1"].packages = {"bash": "5.2", "openssl": "3.0.2"}
+    night.machines["web1"].reboot_required = True
+    night.machines["web2"].outcome = "rolled_back"
+    night.machines["shop"].protection = Protection(why_not="Its storage has no snapshots.")
+    night.add(policy={"mode": "apply", "protect": "prefer-snapshot"}, reboot="if-required", rings=TOLERANT)
+    (report,) = watch(site, night, 1.5 * HOUR)
+    assert (report["title"], report["severity"]) == (
+        "web: 2 patched, 1 rolled back, 1 skipped, 1 unprotected",
+        "failure",
+    )
+    expected = [
+        "Sat 31 Jan, 04:00 CET to 04:0",
+        "NEEDS A PERSON\n- web2 (container 101 on pve1): rolled back",
+        "Undone: 1 security fix: openssl 3.0.2\n  Find the cause before you try again.\n  /console/orders/",
+        "- shop (container 103 on pve2): patched unprotected\n  Its storage has no snapshots.",
+        "- web1 (container 100 on pve1): patched\n  1 security fix: openssl 3.0.2\n  1 other update: bash\n  Rebooted.",
+        "- off (container 104 on pve2): skipped\n  It is stopped",
+        "STILL PENDING",
+        "Next night: Sun 1 Feb, 04:00 CET",
+    ]
+    places = [report["body"].index(text) for text in expected]
+    assert places == sorted(places)
+    assert report["short"].splitlines()[1].startswith("- web2 rolled back. ")
+    assert report["short"].endswith("Next night: Sun 1 Feb, 04:00 CET")
+
+
+def test_it_is_sent_when_the_work_is_over_and_not_again(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.add()
+    assert watch(site, night, HOUR + 10) == []
+    (report,) = watch(site, night, 600)
+    assert night.states() == ["open"]
+    assert watch(site, night, 3 * HOUR) == [report]
+    assert report["data"]["id"] == night.show().id
+    assert report["data"]["detail"].keys() == {"run_id", "start", "end", "reason", "rollout_id", "maintenance_id"}
+
+
+def test_it_waits_for_an_order_that_outlasts_the_window(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.change_window(duration_seconds=1800)
+    night.machines["web2"].seconds = 2400
+    night.add()
+    assert watch(site, night, HOUR + 2000) == []
+    assert [item["title"] for item in watch(site, night, HOUR)] == ["web: 2 patched"]
+
+
+def test_it_waits_until_the_rollout_has_evaluated_its_last_order(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.change_window(duration_seconds=1800)
+    night.machines["web2"].seconds = 2400
+    night.machines["web2"].reboot_required = True
+    night.add(reboot="if-required")
+    watch(site, night, HOUR + 2000)
+    night.database.write_now(lambda tx: night.finish(tx, night.jobs[-1]))
+    assert site.queued() == []
+    night.database.write_now(lambda tx: parent.advance_due(tx, night.now))
+    (report,) = site.queued()
+    assert (report["title"], report["severity"]) == ("web: 1 patched, 1 not finished", "warning")
+
+
+def test_a_halt_is_reported_at_once_and_in_each_night_that_it_blocks(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.machines["web1"].outcome = "rolled_back"
+    night.add(rings=[{"names": ["web1"]}])
+    assert len(watch(site, night, HOUR + 300)) == 1
+    halted, blocked = watch(site, night, 3 * HOUR, DAY)
+    assert halted["title"] == "web halted: 1 rolled back, 1 not started"
+    assert (blocked["title"].partition(":")[0], blocked["severity"]) == ("web blocked", "failure")
+
+
+def test_a_missed_night_and_one_without_work_have_a_report(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.start(name="first")
+    night.add(select={"tags": ["web"], "updates": "security"})
+    watch(site, night, HOUR + 60)
+    night.run(3 * HOUR)
+    night.now += timedelta(days=1)
+    titles = [item["title"] for item in watch(site, night, 60)]
+    assert titles == ["first: 3 patched", "web: nothing to patch", "web missed: nothing was patched"]
+
+
+def test_a_check_says_where_security_updates_wait(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest", "all"], events=["patch.ended"])
+    night.machines["db1"].packages = night.machines["web2"].packages = {"bash": "5.2"}
+    night.start(name="look", policy={"mode": "dry-run"})
+    *checks, report = watch(site, night, 300)
+    assert "web1 on pve1: check found 1 update (1 security)" in [item["title"] for item in checks]
+    assert (report["title"], report["severity"]) == ("look: 3 checked, 1 with security updates", "warning")
+    assert "Security updates wait on 1 guest\n  web1\n" in report["body"]
+
+
+def test_a_mailbox_gets_the_report_by_itself_and_in_place_of_the_halt(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest", "failures"])
+    site.change(type="apprise")
+    night.machines["web1"].outcome = "refused"
+    night.add(rings=[{"names": ["web1"]}])
+    refusal, report = watch(site, night, HOUR + 300)
+    assert (refusal["title"], report["type"]) == ("web1 on pve1: patch refused", "digest")
+    now = parse_stamp(report["timestamp"])
+    assert len(site.database.write_now(lambda tx: outbox.claim(tx, site.target_id, now))[1]) == 1
+
+
+def test_500_guests_fit_a_mail_and_a_phone_and_their_text_stays_text() -> None:
+    def items(status: str) -> list[ReportItem]:
+        lines = [[f"<b>{number % 50}</b> " + "package, " * 50] * 3 for number in range(250)]
+        return [ReportItem(name=f"<i>{n}", status=status, tone="bad", lines=text) for n, text in enumerate(lines)]
+
+    sections = [ReportSection(heading=status, items=items(status)) for status in ("failed", "patched")]
+    made = message.of_sections("digest", "", "failure", "<u>", "lead", sections, "https://ops.test", "/console/reports")
+    assert len(made.html) < 70_000  # Gmail cuts a mail at 102 kB, after encoding
+    assert len(made.short) < 900
+    assert not any(tag in made.html for tag in ("<b>0", "<i>", "<u>"))
+    assert "- 190 guests: failed" in made.body
+    assert "and 246 more" in made.short
