@@ -222,6 +222,7 @@ def test_add_a_schedule_without_javascript(demo: Demo, open_console: OpenConsole
     page.goto("/console/schedules")
     press(page, "Add a schedule", "link")
     page.get_by_label("Type").select_option("qemu")
+    page.get_by_text("Change protection, probes, rings or reboots").click()
     page.get_by_label("Action").select_option("dry-run")
     submit(page, "Preview", {"Name": "machines", "Tags": "web", "Start": f"{(now().hour + 12) % 24:02}:00"})
     expect(page.locator("#preview")).to_contain_text("web-vm1")

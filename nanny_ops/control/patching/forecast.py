@@ -20,7 +20,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate, read_ahead
 from nanny_ops.control.fleet.store import proxmox_store, storage_store
-from nanny_ops.control.patching import forecast_protection, package_pattern
+from nanny_ops.control.patching import backup_storage, forecast_protection, package_pattern
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield, token_gap
 from nanny_ops.control.patching.store import package_store
@@ -212,9 +212,7 @@ class Forecast:
 
     def _storages_of(self, scope: str) -> dict[str, dict[str, storage_store.Storage]]:
         if scope not in self._storages:
-            self._storages[scope] = {}
-            for (node, name), row in storage_store.of_scope(self._tx, scope).items():
-                self._storages[scope].setdefault(node, {})[name] = row
+            self._storages[scope] = backup_storage.by_node(self._tx, scope)
         return self._storages[scope]
 
 

@@ -23,7 +23,7 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, waiting_for
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import hold, options, package_pattern, preview, status_update
+from nanny_ops.control.patching import backup_storage, hold, options, package_pattern, preview, status_update
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -34,6 +34,7 @@ from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol import patch_report
+from nanny_ops.protocol.careful import ANY_STORAGE
 from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Status
 from nanny_ops.protocol.patch import (
@@ -77,6 +78,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
+        if request.backup_storage == ANY_STORAGE:
+            request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
         spec = _without(
             {**{name: getattr(request, name) for name in ALWAYS_STORED}, **options.to_stored(request)}, held
         )

@@ -2,9 +2,11 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from datetime import datetime
 from typing import NamedTuple
+
+import msgspec
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -19,6 +21,7 @@ from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, review_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol import careful
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, Select
@@ -64,8 +67,8 @@ def repeat(tx: Tx, batch: Batch, wanted: PatchTerms) -> Proposal:
     return _proposal(batch, terms, picked)
 
 
-def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> Proposal:
-    """Return the patch that a batch of dry runs shows, with the wanted protection.
+def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int, *, probe: bool = False) -> Proposal:
+    """Return the patch that a batch of dry runs shows, with the wanted protection, and the usual probe.
 
     ``seen`` is the number of completed dry runs that were reviewed. Raises Conflict unless that is what would be done.
     """
@@ -83,7 +86,7 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int) -> P
     # A target whose dry run failed is kept, so that it is listed as skipped.
     picked = {status_update.place(tx, order): order.id for order in orders if order.id not in idle}
     defaults = {name: getattr(DRY_RUN, name) for name in preview.INHERITED_FIELDS}
-    return _proposal(batch, replace(terms, mode="apply", **defaults), picked)
+    return _proposal(batch, _carefully(replace(terms, **defaults), probe=probe), picked)
 
 
 def propose_protection(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime) -> tuple[Protect, list[str]]:
@@ -93,7 +96,8 @@ def propose_protection(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now:
         order for order in orders if order.status == Status.COMPLETED and order.result_as(PatchSummary).package_count
     ]
     usual: Protect = "prefer-snapshot" if any(order.vmid for order in orders) else "none"
-    terms = replace(shown.order, mode="apply", protect=usual if shown.order.protect == "none" else shown.order.protect)
+    protect = usual if shown.order.protect == "none" else shown.order.protect
+    terms = _carefully(replace(shown.order, protect=protect), probe=usual != "none")
     if shown.order.mode != "dry-run" or not due or any(order.status in OPEN for order in orders):
         return terms.protect, []
     places, select = {status_update.place(tx, order) for order in due}, replace(shown.select, updates="")
@@ -113,6 +117,14 @@ def count_skipped(tx: Tx, orders: Sequence[StoredOrder]) -> list[tuple[tuple[str
         by_name = {package["name"]: package for key in pair for package in reports.get(key, ())}
         counts.update((name, package.get("why", ""), package.get("reason", "")) for name, package in by_name.items())
     return sorted(counts.items())
+
+
+def _carefully(dry_run: PatchTerms, *, probe: bool) -> PatchTerms:
+    """Return the patch for a dry run: its options that were set, and the careful defaults for the others."""
+    usual = asdict(DRY_RUN)
+    given = {name: value for name, value in asdict(dry_run).items() if value != usual[name]}
+    filled = msgspec.convert(careful.policy(given | {"mode": "apply", "protect": dry_run.protect}), PatchTerms)
+    return filled if probe else replace(filled, probes=dry_run.probes)
 
 
 def _terms(batch: Batch, wanted: PatchTerms) -> PatchTerms:

@@ -26,7 +26,9 @@ def choose(
     Even a poor canary is better than none, with which several targets would be patched at once.
     """
     # A canary that cannot begin would halt the rollout.
-    ready = [target for target in targets if _can_begin(tx, target, now)] or targets
+    delays = {target.place: _delays(tx, target, now) for target in targets}
+    least = min(delays.values(), default=None)
+    ready = [target for target in targets if delays[target.place] == least]
     due = [target for target in ready if plans[target.place].packages]
     if tagged := [target for target in due if TAG in target.tags]:
         return {target.place: TAGGED for target in tagged}
@@ -44,15 +46,16 @@ def choose(
     return {best.place: NO_UPDATES if not due else SPARE if _is_spare(tx, best) else NO_SPARE}
 
 
-def _can_begin(tx: Tx, target: Candidate, now: datetime) -> bool:
-    agent = target.agent
-    return agent is not None and not (agent.last_seen and is_silent(agent, now)) and not _fact(tx, target, "lock")
+def _delays(tx: Tx, target: Candidate, now: datetime) -> tuple[bool, bool]:
+    """Return whether the target's agent is silent, and whether Proxmox VE has locked the target."""
+    agent, guest = target.agent, _guest(tx, target)
+    return agent is None or bool(agent.last_seen and is_silent(agent, now)), bool(guest and guest.lock)
 
 
 def _is_spare(tx: Tx, target: Candidate) -> bool:
-    return target.guest is not None and PRODUCTION.isdisjoint(target.tags) and not _fact(tx, target, "ha_state")
+    guest = _guest(tx, target)
+    return guest is not None and PRODUCTION.isdisjoint(target.tags) and not guest.body.get("ha_state")
 
 
-def _fact(tx: Tx, target: Candidate, name: str) -> object:
-    guest = target.guest and proxmox_store.known_guest(tx, target.guest.scope, target.guest.vmid)
-    return guest.body.get(name) if guest else None
+def _guest(tx: Tx, target: Candidate) -> proxmox_store.Guest | None:
+    return proxmox_store.known_guest(tx, target.guest.scope, target.guest.vmid) if target.guest else None

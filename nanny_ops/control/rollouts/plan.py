@@ -3,7 +3,7 @@
 import hashlib
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from datetime import datetime
 
 import msgspec
@@ -15,9 +15,9 @@ from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import options
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.rollouts import canary, window
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import ring as rollout_ring
-from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.forecast import Entry, Planner, estimate_end
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
@@ -52,7 +52,13 @@ class Plan:
 
     def digest(self) -> str:
         """Return the hash of everything that an approver agrees to."""
-        terms = [getattr(self.request, field.name) for field in fields(RolloutTerms)]
+        # A ring has "canary" only if that is set, so that a plan which an earlier release stored keeps its hash.
+        rings = [
+            {name: value for name, value in vars(ring).items() if value or name != "canary"}
+            for ring in self.request.rings
+        ]
+        given = vars(self.request) | {"rings": rings}
+        terms = [given[field.name] for field in fields(RolloutTerms)]
         targets = [
             (row.ring, row.place, row.name, plan.services, plan.packages, plan.reboot, plan.gap_in_hash())
             for row, plan in self.entries
@@ -109,14 +115,32 @@ def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Ca
         reason = " ".join([*selection_warning.find(tx, team_id, request.select, request.exclude), reason])
         raise ValidationFailed(f"select: no target can be patched; change the selection. {reason}", field="select")
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
-    own = own_machine.places(tx, team_id, targets) if request.policy.mode == "apply" else ()
-    rings = rollout_ring.divide(request.rings, targets, strict=only is None and not request.select.updates, own=own)
-    ordered = enumerate((number, target) for number, (_, members) in enumerate(rings) for target in members)
+    strict = only is None and not request.select.updates
+    return Plan(request, *_in_rings(tx, team_id, request, targets, now, strict=strict), skipped)
+
+
+def _in_rings(
+    tx: Tx, team_id: str, request: RolloutRequest, targets: Sequence[Candidate], now: datetime, *, strict: bool
+) -> tuple[list[RingProgress], list[Entry]]:
+    """Plan the targets and then divide them, since the choice of a canary depends on their plans."""
     planner = Planner(tx, team_id, request, now)
     planner.expect(targets, _starts(tx, team_id, request, now))
-    by_scope = sorted(ordered, key=lambda item: item[1][1].place)
-    entries = [planner.plan(target, ring, position) for position, (ring, target) in by_scope]
-    return Plan(request, [ring for ring, _ in rings], sorted(entries, key=lambda entry: entry[0].position), skipped)
+    by_place = {target.place: planner.plan(target, 0, 0) for target in sorted(targets, key=lambda item: item.place)}
+
+    def canaries(among: list[Candidate]) -> dict[Place, str]:
+        chosen = canary.choose(tx, among, {place: planned for place, (_, planned) in by_place.items()}, now)
+        for place, why in chosen.items():
+            by_place[place] = by_place[place][0], replace(by_place[place][1], canary=why)
+        return chosen
+
+    own = own_machine.places(tx, team_id, targets) if request.policy.mode == "apply" else ()
+    rings = rollout_ring.divide(request.rings, targets, strict=strict, own=own, canaries=canaries)
+    entries: list[Entry] = []
+    for number, (_, members) in enumerate(rings):
+        for row, planned in (by_place[target.place] for target in members):
+            row.ring, row.position = number, len(entries)
+            entries.append((row, planned))
+    return [ring for ring, _ in rings], entries
 
 
 def save(tx: Tx, progress: Progress, plan: Plan) -> None:

@@ -103,6 +103,7 @@ async def review_batch(
     protect: Annotated[str, Form()],
     exclude: Annotated[str, Form()] = "",
     security_only: Annotated[bool, Form()] = False,
+    probe: Annotated[bool, Form()] = False,
     seen: Annotated[int, Form()] = 0,
     key: Annotated[str, Form(max_length=64)] = "",
 ) -> Response:
@@ -113,7 +114,7 @@ async def review_batch(
     def propose(tx: Tx) -> patch_review.Proposal:
         batch = batches.visible(tx, visit.person, batch_id)
         return (
-            patch_review.to_previewed_patch(tx, batch, terms, seen)
+            patch_review.to_previewed_patch(tx, batch, terms, seen, probe=probe)
             if step == "apply"
             else patch_review.repeat(tx, batch, terms)
         )

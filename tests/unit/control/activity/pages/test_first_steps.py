@@ -7,7 +7,6 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.protocol.clock import micros
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
 from tests.unit.control.batch_site import TEAM
@@ -36,6 +35,6 @@ def test_each_step_is_ticked_off_by_what_has_happened(console: TestClient, fleet
 
 
 def test_an_old_installation_is_not_asked(console: TestClient, fleet: TestClient, now: datetime) -> None:
-    long_ago = micros(now - timedelta(days=31))
-    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", enrolled_at=long_ago))
+    long_ago = now - timedelta(days=31)
+    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", created_at=long_ago))
     assert "Your first patch night" not in console.get("/console").text

@@ -48,8 +48,8 @@ def test_a_failed_order_is_named_with_its_reason(console: TestClient, fleet: Tes
 
 
 def test_an_empty_team_is_told_how_to_begin(console: TestClient, fleet: TestClient) -> None:
-    assert "Connect your first node" not in console.get("/console").text
-    assert "Connect your first node" in sign_in_as(fleet, "operator", "other").get("/console").text
+    assert "Show the join line" not in console.get("/console").text
+    assert "Show the join line" in sign_in_as(fleet, "operator", "other").get("/console").text
 
 
 def report_policy(fleet: TestClient, now: datetime, **fields: Any) -> None:

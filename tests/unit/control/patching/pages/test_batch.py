@@ -3,6 +3,7 @@
 from fastapi.testclient import TestClient
 
 from tests.support.console_site import Reporter
+from tests.support.form_fields import fields_of
 from tests.support.operator_client import submit
 
 
@@ -26,6 +27,15 @@ def test_only_what_was_reviewed_is_ordered(console: TestClient, fleet: TestClien
     assert (patch["as_shown"], patch["only"]) == (dry["id"], ["curl", "zlib"])
     submit(console, "/console/batches", f"/console/batches/{patch['batch_id']}/cancel")
     assert "1 cancelled" in console.get("/console/batches").text
+
+
+def test_the_review_proposes_a_probe_and_a_backup(console: TestClient, fleet: TestClient) -> None:
+    path = submit(console, "/console/guests", "/console/batches?q=web1", everything="true").url.path
+    Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "curl")
+    page = console.get(path).text
+    submit(console, path, f"{path}/review", step="apply", seen=1, **fields_of(page, f"{path}/review"))
+    (order,) = [row["order"] for row in fleet.get("/api/patch-batches").json()["items"] if row["order"]["probes"]]
+    assert (order["protect"], order["backup_storage"], order["mode"]) == ("prefer-snapshot", "@auto", "apply")
 
 
 def test_a_useless_selection_orders_nothing(console: TestClient, fleet: TestClient) -> None:

@@ -1,0 +1,124 @@
+"""In Chromium: from the empty console to the first night, and changing schedules, windows and holds."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.protocol.clock import now
+from nanny_ops.protocol.feature import ANNOUNCED
+from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
+from tests.support.console import OpenConsole, check_page
+from tests.support.console_site import Reporter
+
+pytestmark = pytest.mark.timeout(600)
+#: The start of a night that is never open during the test, and a day on which it is blacked out.
+START, FREEZE = f"{(now().hour + 12) % 24:02}:00", f"{now() + timedelta(days=3):%F}"
+
+
+@pytest.fixture
+def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    server = make_server(tmp_path_factory.mktemp("night") / "data", NANNY_SURVEY_HOURS="0")
+    server.start()
+    try:
+        yield server
+    finally:
+        server.stop()
+
+
+def press(page: Page, name: str, role: str = "button") -> None:
+    with page.expect_navigation():
+        page.get_by_role(role, name=name, exact=True).first.click()
+
+
+def test_the_first_night_and_its_changes(plane: Server, open_console: OpenConsole) -> None:
+    page, asked = open_console(plane.url, timezone_id="UTC"), []
+    page.on("dialog", lambda dialog: asked.append(dialog.message))
+    page.goto("/console")
+    step = page.locator("#first-steps [aria-current]")
+    expect(step).to_contain_text("Join a node")
+    check_page(page, "first-steps-empty")
+    with sign_in(plane, "admin") as api, (agent := enrol_by(plane, api, "pve1")).client:
+        plane.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
+        node = Reporter(agent.client)
+        node.report(now(), 3)
+        expect(step).to_contain_text("See the updates")
+        for target in api.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()[
+            "targets"
+        ]:
+            node.finish(target["operation_id"], "curl", "openssl")
+        expect(step).to_contain_text("Patch one guest")
+        check_page(page, "first-steps")
+        press(page, "Try it on app-1000", "link")
+        expect(page.locator("#preview")).to_contain_text("app-1000 (2 updates, 1 for security)")
+        check_page(page, "guest-patch")
+        press(page, "Patch app-1000 now")
+        expect(page.locator("main")).to_contain_text("1 running")
+        (patch,) = [row for row in api.get("/api/patches").json()["items"] if row["mode"] == "apply"]
+        assert [probe["kind"] for probe in patch["probes"]] == ["services"]
+        node.finish(patch["id"], "curl", "openssl")
+        page.goto("/console")
+        choose_the_night(page)
+        edit_the_schedule(page)
+        change_the_window(page)
+        change_holds(page)
+    page.goto("/console")
+    expect(step).to_contain_text("Say where the report goes")
+    assert asked == ["Change the window weekly? It changes when weekly may run.", "Release nginx for the tag t6?"]
+
+
+def choose_the_night(page: Page) -> None:
+    press(page, "Add a schedule", "link")
+    page.get_by_label("Start").fill(START)
+    press(page, "Preview")
+    expect(page.locator("#preview")).to_contain_text("as the canary: app-1001")
+    check_page(page, "schedule-new")
+    press(page, "Add schedule")
+    expect(page.locator("#schedule")).to_contain_text(f"Every Saturday at {START}")
+
+
+def edit_the_schedule(page: Page) -> None:
+    press(page, "Edit", "link")
+    probe, ring = page.get_by_role("group", name="Probe 2"), page.get_by_role("group", name="Ring 1")
+    probe.get_by_label("Kind").select_option("tcp")
+    probe.get_by_label("Unit, port").fill("postgres")
+    ring.get_by_label("Then wait").fill("15m")
+    page.get_by_label("First day").fill(FREEZE)
+    page.get_by_label("Reason").fill("Stocktaking")
+    press(page, "Preview")
+    expect(probe.get_by_label("Unit, port")).to_be_focused()
+    probe.get_by_label("Unit, port").fill("5432")
+    press(page, "Preview")
+    expect(page.locator("#preview")).to_contain_text("A wait of 15m follows.")
+    check_page(page, "schedule-edit")
+    press(page, "Save schedule")
+    expect(page.locator("#schedule")).to_contain_text("Stocktaking")
+    expect(page.locator("#schedule")).to_contain_text("5432")
+    check_page(page, "schedule-careful")
+
+
+def change_the_window(page: Page) -> None:
+    press(page, "Windows", "link")
+    check_page(page, "windows")
+    press(page, "weekly", "link")
+    page.get_by_label("Public holidays").fill("DE-BY")
+    press(page, "Preview")
+    check_page(page, "window")
+    press(page, "Save window")
+    expect(page.locator("#preview")).to_contain_text("Public holidays in DE-BY")
+
+
+def change_holds(page: Page) -> None:
+    press(page, "Holds", "link")
+    for label, value in (("Package", "nginx"), ("Only with the tag", "t6"), ("Reason", "vendor")):
+        page.locator("#add").get_by_label(label, exact=True).fill(value)
+    press(page, "Hold")
+    page.locator("#holds summary").click()
+    page.locator("#holds").get_by_label("Until").fill("2045-01-07")
+    check_page(page, "holds")
+    press(page, "Save")
+    expect(page.locator("#holds")).to_contain_text("until 2045-01-07")
+    press(page, "Release")
+    expect(page.locator("#holds")).to_contain_text("No package is held back.")

@@ -1,0 +1,130 @@
+"""``schedule add`` with a time, against the app."""
+
+import re
+import shlex
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+from sqlalchemy import update
+from typer.testing import CliRunner, Result
+
+from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.schedules import schedule
+from nanny_ops.cli.operator.schedules.schedule_option import name_and_time
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store, storage_store
+from nanny_ops.protocol.feature import ANNOUNCED
+from tests.support.console_site import Reporter
+from tests.support.tree import ROOT
+from tests.unit.control.batch_site import TEAM, guest
+from tests.unit.control.patching.test_backup_storage import storage
+
+Run = Callable[[str], Result]
+
+
+@pytest.fixture
+def run(fleet: TestClient, order_command: object, monkeypatch: pytest.MonkeyPatch, now: datetime) -> Run:
+    """Return what types ``nanny-ops schedule``, for a node in Chicago with four running containers."""
+    del order_command
+    monkeypatch.setattr(schedule, "connect", order.connect)
+    disk, bind = {"rootfs": "zfs:subvol-1-disk-0,size=8G"}, {"mp0": "/srv,mp=/srv"}
+    bodies = {"wiki": disk, "files": disk | bind, "media": {"rootfs": "zfs:subvol-2-disk-0,size=900G"} | bind}
+
+    def write(tx: Tx) -> None:
+        node = proxmox_store.Node(
+            "n1", TEAM, "c1", "c1", "pve1", "", 1, "9.0", {"timezone": "America/Chicago"}, "a1", now, now
+        )
+        proxmox_store.put(tx, node, known=False)
+        agent_store.change(tx, "a2", features=list(ANNOUNCED))
+        tx.connection.execute(update(guests).where(guests.c.vmid.not_in([100, 102])).values(gone_at=now))
+        tx.connection.execute(update(guests).values(body=disk))
+        new = [guest(110 + n, name, "pve1", now, body=body) for n, (name, body) in enumerate(bodies.items())]
+        inventory_store.add_guests(tx, new)
+        storage_store.put(
+            tx, [storage("local", 10, now), storage("zfs", 10, now, kind="zfspool", content="rootdir")], []
+        )
+
+    fleet.app.state.control.database.write_now(write)
+    return lambda line: CliRunner().invoke(schedule.app, shlex.split(line))
+
+
+def stored(fleet: TestClient, name: str) -> Any:
+    return fleet.get(f"/api/schedules/{name}").json()
+
+
+def test_the_example_of_the_manual(run: Run, fleet: TestClient) -> None:
+    for vmid in (100, 110, 111, 112):
+        dry = fleet.post("/api/patches", json={"agent_id": "a1", "vmid": vmid, "mode": "dry-run"}).json()["id"]
+        Reporter(fleet).finish(dry, *(("curl", "openssl") if vmid < 112 else ()))
+    page = (ROOT / "docs" / "schedules.md").read_text()
+    line, shown = re.search(r"\$ nanny-ops schedule (add weekly .*?)\n(.*?)```", page, re.DOTALL).groups()
+    assert run(f"{line} --preview").stdout.splitlines()[1:] == shown.splitlines()[1:]
+    assert fleet.get("/api/windows").json()["total"] == 0
+    assert run(line).stdout == shown
+    assert run("preview weekly").stdout.splitlines()[1:] == shown.splitlines()[1:]
+
+
+def test_options_win_and_a_window_keeps_the_old_defaults(run: Run, fleet: TestClient) -> None:
+    run("add a 'mon 02:00' --tag web --reboot never --probe tcp:80 --duration 2h --time-zone UTC")
+    own = stored(fleet, "a")
+    assert (own["all"], own["reboot"], own["duration_seconds"], own["time_zone"]) == (False, "never", 7200, "UTC")
+    assert [probe["kind"] for probe in own["policy"]["probes"]] == ["tcp", "services"]
+    run("add b --window a --vmid 110")
+    run("add c --window a --vmid 111 --careful")
+    run("add d tue 02:00 --all --no-careful")
+    run("add e wed 02:00 --dry-run")
+    found = [(row["policy"]["mode"], row["reboot"], len(row["rings"])) for row in (stored(fleet, n) for n in "bcde")]
+    assert found == [
+        ("dry-run", "never", 0),
+        ("apply", "if-required", 2),
+        ("dry-run", "never", 0),
+        ("dry-run", "never", 2),
+    ]
+    assert "uses the window 'a' too" in str(run("change a --time 'sun 03:00'").exception)
+
+
+def test_a_change_of_the_time_keeps_the_rest(run: Run, fleet: TestClient) -> None:
+    run("add weekly sun 02:00 --duration 2h --time-zone UTC --reboot never")
+    assert "begins at once" in run("change weekly --time 'sat 01:00' --preview").stdout
+    assert stored(fleet, "weekly")["time"] == "sun 02:00"
+    run("change weekly --time 'sat 01:00' --vmid 110")  # open now: it must not start with the old selection
+    changed, (rollout,) = stored(fleet, "weekly"), fleet.get("/api/rollouts").json()["items"]
+    assert (changed["duration_seconds"], changed["time_zone"], changed["reboot"]) == (7200, "UTC", "never")
+    assert rollout["counts"] == {"pending": 1}
+    run("remove weekly")
+    assert fleet.get("/api/windows").json()["total"] == 0
+
+
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [
+        ("add weekly", "Give either a time"),
+        ("add weekly sat 02:00 --window w", "Give either a time"),
+        ("add weekly sat 25:00", "time: "),
+        ("add weekly --window w --all --duration 2h", "goes with a time"),
+        ("add weekly sat 02:00 --tag none", "no target fits"),
+    ],
+)
+def test_a_refusal_stores_nothing(run: Run, fleet: TestClient, line: str, words: str) -> None:
+    assert words in str(run(line).exception)
+    assert fleet.get("/api/windows").json()["total"] == 0
+
+
+@pytest.mark.parametrize(
+    ("typed", "name", "time"),
+    [
+        ("weekly sat 02:00", "weekly", "sat 02:00"),
+        ("sat 02:00", "patch-night", "sat 02:00"),
+        ("'Mon..Fri 22:30'", "patch-night", "Mon..Fri 22:30"),
+        ("saturday sat 02:00", "saturday", "sat 02:00"),
+        ("nightly 02:00", "nightly", "02:00"),
+    ],
+)
+def test_a_weekday_is_not_taken_for_the_name(typed: str, name: str, time: str) -> None:
+    first, *rest = shlex.split(typed)
+    assert name_and_time(first, rest) == (name, time)

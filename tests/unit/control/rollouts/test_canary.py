@@ -1,0 +1,79 @@
+"""The canary that each plan chooses, and the careful night around it."""
+
+from datetime import datetime
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.rollouts import canary
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.rollouts.plan import Plan
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol import careful
+from nanny_ops.protocol.rollout import PlannedTarget
+from tests.fakes.simulated_fleet import PERSON, SimulatedFleet, request
+
+GUESTS = {"shop": "Prod", "ha": "", "fresh": "", "wiki": "", "lab": "canary"}
+
+
+@pytest.fixture
+def site(database: Database, now: datetime) -> SimulatedFleet:
+    fleet = SimulatedFleet(database, now)
+    fleet.add_cluster("c", ["pve1"], GUESTS)
+    fleet.report("ha", body={"ha_state": "started"})
+    return fleet
+
+
+def check(site: SimulatedFleet, *with_updates: str) -> None:
+    for name in GUESTS:
+        site.machines[name].packages = {"openssl": "3.0.2"} if name in with_updates else {}
+    site.start(policy={"mode": "dry-run"})
+    site.run()
+
+
+def first_ring(site: SimulatedFleet, **fields: Any) -> list[PlannedTarget]:
+    wanted = request(**careful.terms(fields))
+    return site.database.read_now(lambda tx: rollout_kind.preview(tx, PERSON, wanted, site.now)).rings[0].targets
+
+
+@pytest.mark.parametrize(
+    ("with_updates", "name", "why"),
+    [
+        (("shop", "ha", "wiki", "lab"), "lab", canary.TAGGED),
+        (("shop", "ha", "wiki"), "wiki", canary.SPARE),
+        (("shop", "ha"), "shop", canary.NO_SPARE),
+        ((), "lab", canary.NO_UPDATES),
+    ],
+)
+def test_the_choice(site: SimulatedFleet, with_updates: tuple[str, ...], name: str, why: str) -> None:
+    check(site, *with_updates)
+    assert [(target.name, target.canary) for target in first_ring(site)] == [(name, why)]
+
+
+def test_a_locked_guest_is_passed_over_and_one_with_a_snapshot_preferred(site: SimulatedFleet) -> None:
+    check(site, "fresh", "wiki", "lab")
+    site.report("lab", lock="backup")
+    site.report("fresh", body={"mp0": "/srv,mp=/srv"})
+    assert [target.name for target in first_ring(site)] == ["wiki"]
+
+
+def test_only_the_first_ring_is_a_canary(site: SimulatedFleet) -> None:
+    with pytest.raises(ValidationFailed, match="only the first ring"):
+        first_ring(site, rings=[{"percent": 10}, {"canary": True}])
+
+
+@pytest.mark.parametrize(("broken", "state", "patched"), [("lab", "halted", 1), ("shop", "completed", 5)])
+def test_only_a_failed_canary_stops_the_night(site: SimulatedFleet, broken: str, state: str, patched: int) -> None:
+    check(site, *GUESTS)
+    site.machines[broken].outcome, site.machines["wiki"].reboot_required = "rolled_back", True
+    key = site.start(**careful.terms({}))
+    site.run()
+    assert (site.get(key).state, site.begun()[0], len(site.begun())) == (state, "lab", patched)
+    assert site.begun("reboot") == ["wiki"] * (state == "completed")
+
+
+def test_a_plan_without_a_canary_keeps_the_hash_that_was_approved() -> None:
+    """The hash is that of the last release; another one would drop stored approvals at the upgrade."""
+    assert Plan(request(rings=[{"percent": 10}]), [], [], []).digest().startswith("fd4cfe34acfe")
+    assert not Plan(request(rings=[{"percent": 10, "canary": True}]), [], [], []).digest().startswith("fd4cfe34acfe")
