@@ -1,4 +1,4 @@
-"""Client methods for snapshots that orders made, and their removal."""
+"""Client methods for snapshots that orders made, their removal, and the rollback to one."""
 
 from __future__ import annotations
 
@@ -7,12 +7,17 @@ from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
+from nanny_ops.errors import Conflict
 
 if TYPE_CHECKING:
+    from nanny_ops.protocol import order as wire_order
     from nanny_ops.protocol import prune as wire_prune
+    from nanny_ops.protocol import rollback as wire_rollback
     from nanny_ops.protocol import snapshot as wire_snapshot
 else:
     wire_prune = LazyModule("nanny_ops.protocol.prune")
+    wire_order = LazyModule("nanny_ops.protocol.order")
+    wire_rollback = LazyModule("nanny_ops.protocol.rollback")
     wire_snapshot = LazyModule("nanny_ops.protocol.snapshot")
 
 
@@ -28,6 +33,24 @@ class SnapshotCalls(Calls):
         return self._record(
             wire_snapshot.SnapshotRow, self._json(self._send("GET", f"/api/snapshots/{segment(key)}", repeatable=True))
         )
+
+    def preview_rollback(self, snapshot_id: str) -> wire_rollback.RollbackPreview:
+        """Say what a rollback to a snapshot would lose, and what is in its way. Raises NotFound."""
+        answer = self._send("GET", f"/api/snapshots/{segment(snapshot_id)}/rollback", repeatable=True)
+        return self._record(wire_rollback.RollbackPreview, self._json(answer))
+
+    def roll_back(self, snapshot_id: str, *, key: str = "") -> wire_order.Order:
+        """Order the rollback of a guest to a snapshot; all that the guest has written since is lost.
+
+        With a ``key`` it is idempotent. Raises NotFound, Forbidden, Conflict.
+        """
+        preview = self.preview_rollback(snapshot_id)
+        if not preview.agent_id:
+            raise Conflict(preview.refusal)
+        body = {"kind": "rollback", "agent_id": preview.agent_id, "vmid": preview.vmid, "snapshot": preview.snapshot}
+        headers = {"Idempotency-Key": key} if key else {}
+        answer = self._send("POST", "/api/orders", body=body, headers=headers, repeatable=bool(key))
+        return self._record(wire_order.Order, self._json(answer))
 
     def prune(self, body: Mapping[str, Any]) -> wire_prune.Pruning:
         """Order the removal of old snapshots; fields as in PruneRequest.

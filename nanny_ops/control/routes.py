@@ -83,6 +83,7 @@ from nanny_ops.control.patching.pages import batch as batch_pages
 from nanny_ops.control.patching.pages import guest as guest_patch_pages
 from nanny_ops.control.patching.pages import hold as hold_pages
 from nanny_ops.control.patching.pages import package as package_pages
+from nanny_ops.control.patching.pages import snapshot as snapshot_pages
 from nanny_ops.control.playbooks import pages as playbook_pages
 from nanny_ops.control.playbooks.api import play_report as play_report_api
 from nanny_ops.control.playbooks.api import playbook as playbook_api
@@ -199,6 +200,7 @@ ROUTERS = (
     guest_patch_pages.router,
     hold_pages.router,
     package_pages.router,
+    snapshot_pages.router,
     playbook_pages.router,
     rollout_pages.router,
     schedule_form_pages.router,

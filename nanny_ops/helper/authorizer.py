@@ -31,11 +31,12 @@ from nanny_ops.machine.verbs import (
     PruneJob,
     RebootJob,
     RestartJob,
+    RollbackJob,
     RunStep,
     ScriptJob,
     VerifySignature,
 )
-from nanny_ops.protocol import drain, restart
+from nanny_ops.protocol import drain, restart, rollback
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP
 from nanny_ops.protocol.probe import MAX_PROBES
@@ -81,13 +82,29 @@ def check_shape(job: Job) -> None:
         case ScriptJob():
             _check_script(job)
         case RebootJob():
-            if not MIN_TIMEOUT <= job.timeout_seconds <= LONGEST_REBOOT or len(job.reason) > MAX_REASON:
-                raise _refusal("The time limit or the reason is out of bounds.")
+            _check_reboot(job)
         case PruneJob():
             _check_prune(job)
         case RestartJob():
-            if (problem := restart.unit_problem(job.unit)) or job.timeout_seconds > restart.MAX_TIMEOUT:
-                raise _refusal(problem or "The time limit is out of bounds.")
+            _check_restart(job)
+        case RollbackJob():
+            _check_rollback(job)
+
+
+def _check_reboot(job: RebootJob) -> None:
+    if not MIN_TIMEOUT <= job.timeout_seconds <= LONGEST_REBOOT or len(job.reason) > MAX_REASON:
+        raise _refusal("The time limit or the reason is out of bounds.")
+
+
+def _check_restart(job: RestartJob) -> None:
+    if (problem := restart.unit_problem(job.unit)) or job.timeout_seconds > restart.MAX_TIMEOUT:
+        raise _refusal(problem or "The time limit is out of bounds.")
+
+
+def _check_rollback(job: RollbackJob) -> None:
+    if job.timeout_seconds > rollback.MAX_TIMEOUT:
+        raise _refusal("The time limit is out of bounds.")
+    _check_snapshot(job.snapshot, job.operation_id)
 
 
 def _check_script(job: ScriptJob) -> None:
@@ -158,9 +175,13 @@ def _check_prune(job: PruneJob) -> None:
     if not 1 <= len(job.snapshots) <= MAX_SNAPSHOTS or job.timeout_seconds > LONGEST_PRUNE:
         raise _refusal("Too many snapshots or none, or the time limit is out of bounds.")
     for snapshot in job.snapshots:
-        if not _SNAPSHOT.fullmatch(snapshot.name):
-            raise _refusal(f"'{snapshot.name[:64]}' is not a snapshot of nanny-ops.")
-        check_id(snapshot.operation_id)
+        _check_snapshot(snapshot.name, snapshot.operation_id)
+
+
+def _check_snapshot(name: str, operation_id: str) -> None:
+    if not _SNAPSHOT.fullmatch(name):
+        raise _refusal(f"'{name[:64]}' is not a snapshot of nanny-ops.")
+    check_id(operation_id)
 
 
 @dataclass(frozen=True)

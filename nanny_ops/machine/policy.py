@@ -12,6 +12,7 @@ from nanny_ops.protocol import text_file, toml_file
 from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.policy import JobToken, PolicyReport
+from nanny_ops.protocol.rollback import permitting_operation
 from nanny_ops.protocol.times import Times
 from nanny_ops.protocol.times import parse as parse_times
 
@@ -81,6 +82,11 @@ class Policy:
 
         :meth:`refuses_time` checks the time.
         """
+        if operation == "rollback":  # it is allowed as a patch is
+            if self.modes is not None and "apply" not in self.modes:
+                return "The local policy does not allow the mode apply."
+            limited = self.scripts is not None or self.signatures == OFFLINE or self.threshold > 1
+            operation = permitting_operation(self.operations, limits_scripts=limited)
         if operation not in self.operations:
             return _no_operation(operation)
         return self._refuses_target(target, changes=operation != INVESTIGATION)

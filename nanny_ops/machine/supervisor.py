@@ -35,11 +35,22 @@ from nanny_ops.machine.proxmox.task import Api, Pace
 from nanny_ops.machine.prune_job import PruneRun
 from nanny_ops.machine.reboot_job import RebootRun
 from nanny_ops.machine.restart_job import restart
+from nanny_ops.machine.rollback_job import RollbackRun
 from nanny_ops.machine.run import ProcessResult, daemonize, run_to_files, signal_session
 from nanny_ops.machine.script_run import ScriptRun, Verdict, packages_or_none, shell_code
 from nanny_ops.machine.shebang import parse as parse_shebang
 from nanny_ops.machine.target import MARGIN, Call, Target, choose
-from nanny_ops.machine.verbs import DrainJob, Job, JobResult, ProxmoxAccess, PruneJob, RebootJob, RestartJob, ScriptJob
+from nanny_ops.machine.verbs import (
+    DrainJob,
+    Job,
+    JobResult,
+    ProxmoxAccess,
+    PruneJob,
+    RebootJob,
+    RestartJob,
+    RollbackJob,
+    ScriptJob,
+)
 from nanny_ops.machine.vm_exec import VmExec
 from nanny_ops.protocol import clock
 from nanny_ops.protocol.operation import Outcome
@@ -106,6 +117,8 @@ class Supervisor:
                 return self._run_programs(job, busy)
             if isinstance(job, PruneJob):
                 return PruneRun(self.directory, job, self.connect, self.pace).execute(busy)
+            if isinstance(job, RollbackJob):
+                return RollbackRun(self.directory, job, journal, self.connect, self.pace).execute(busy)
             return RebootRun(self.directory, job, journal, self.environ, now=self.now).execute(stack.close)
 
     def _run_programs(self, job: RestartJob | DrainJob, busy: str) -> JobResult:

@@ -12,12 +12,17 @@ from pathlib import Path
 from nanny_ops.errors import VerbRefused
 from nanny_ops.machine import boot, job
 from nanny_ops.machine.job_store import JobEntry, list_open
-from nanny_ops.machine.verbs import Job, JobPhase, PruneJob, RebootJob, RestartJob
+from nanny_ops.machine.verbs import Job, JobPhase, PruneJob, RebootJob, RestartJob, RollbackJob
 from nanny_ops.protocol.operation import Outcome
 
 #: Finds the jobs in a directory that block another job.
 Find = Callable[[Path], list[JobEntry]]
-_WORK = {RebootJob.kind: "reboot", PruneJob.kind: "removal of snapshots", RestartJob.kind: "restart"}
+_WORK = {
+    RebootJob.kind: "reboot",
+    PruneJob.kind: "removal of snapshots",
+    RestartJob.kind: "restart",
+    RollbackJob.kind: "rollback",
+}
 
 
 def running_jobs(jobs_dir: Path) -> list[JobEntry]:

@@ -220,6 +220,20 @@ class RestartJob:
 
 
 @dataclass(frozen=True, kw_only=True)
+class RollbackJob:
+    """The rollback of a guest to a snapshot, which the order ``operation_id`` must have made."""
+
+    kind: ClassVar[str] = "rollback"
+    job_id: str
+    vmid: int
+    snapshot: str
+    operation_id: str
+    timeout_seconds: int
+    claim: str = ""
+    guest: Literal["lxc", "qemu"] = "lxc"
+
+
+@dataclass(frozen=True, kw_only=True)
 class DrainJob:
     """One step of this node's maintenance; its target is always the host."""
 
@@ -232,9 +246,11 @@ class DrainJob:
     guest: Literal["lxc", "qemu"] = "lxc"
 
 
-Job = ScriptJob | RebootJob | PruneJob | RestartJob | DrainJob
+Job = ScriptJob | RebootJob | PruneJob | RestartJob | RollbackJob | DrainJob
 #: Each kind of job by its name.
-JOBS: dict[str, type[Job]] = {kind.kind: kind for kind in (ScriptJob, RebootJob, PruneJob, RestartJob, DrainJob)}
+JOBS: dict[str, type[Job]] = {
+    kind.kind: kind for kind in (ScriptJob, RebootJob, PruneJob, RestartJob, RollbackJob, DrainJob)
+}
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -98,7 +98,7 @@ class Outcome(StrEnum):
     )
     ROLLBACK_FAILED = (
         "rollback_failed",
-        "Probes or a hook failed, and so did the rollback.",
+        "A rollback failed: one that was ordered, or one after a failed probe or hook.",
         "Repair the target at once.",
     )
     SCRIPT_FAILED = (
@@ -232,10 +232,10 @@ class Outcome(StrEnum):
 GOOD = frozenset({Outcome.OK, Outcome.NOTHING_TO_DO})
 
 #: Kinds of orders that agents run, and all kinds: the control plane runs the others itself.
-Kind = Literal["patch", "investigation", "update", "reboot", "prune", "restart", "drain"]
+Kind = Literal["patch", "investigation", "update", "reboot", "prune", "restart", "drain", "rollback"]
 AnyKind = Literal[Kind, "generation", "synthetic", "maintenance", "rollout", "playbook", "run"]
 #: Kinds of operations that lock their target while they run.
-EXCLUSIVE = frozenset({"patch", "reboot", "update", "prune", "restart", "drain"})
+EXCLUSIVE = frozenset({"patch", "reboot", "update", "prune", "restart", "drain", "rollback"})
 #: A random ID that an agent creates before it starts an order and repeats with each attempt.
 Claim = Annotated[str, MaxLen(64)]
 _VMID = re.compile(r"(?:(?:lxc|qemu|vm|ct)[-/])?([1-9][0-9]{0,8})")

@@ -61,6 +61,7 @@ from nanny_ops.protocol.reboot import (
 )
 from nanny_ops.protocol.recovery import KnownOrders, LostOrders, RecoveredOrder
 from nanny_ops.protocol.release import Release
+from nanny_ops.protocol.rollback import RollbackPreview
 from nanny_ops.protocol.rollout import PlanApprovalRequest, Rollout, RolloutPlan, RolloutRequest, RolloutTarget
 from nanny_ops.protocol.schedule import (
     Schedule,
@@ -235,6 +236,7 @@ ANSWERS = (
     Order,
     OrderResultAnswer,
     SnapshotRow,
+    RollbackPreview,
     Window,
     WindowPreview,
     Schedule,

@@ -28,6 +28,7 @@ from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import keepers
 from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.support.console import OpenConsole, check_page
 
 pytestmark = pytest.mark.timeout(400)
 
@@ -91,7 +92,9 @@ def typed(site: Site, *words: str) -> tuple[int, str]:
     """Return exit code and output of ``nanny-ops snapshot``."""
     token = site.operator.headers["Authorization"].removeprefix("Bearer ")
     environ = {"PATH": os.environ["PATH"], "NANNY_URL": site.server.url, "NANNY_TOKEN": token}
-    done = subprocess.run([PROGRAM, "snapshot", *words], env=environ, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(
+        [PROGRAM, "snapshot", *words], input="", env=environ, capture_output=True, text=True, timeout=120
+    )
     return done.returncode, done.stdout + done.stderr
 
 
@@ -199,3 +202,31 @@ def test_the_command_that_a_maintenance_plan_offers_removes_ours(site: Site) -> 
 def test_a_patch_that_keeps_no_snapshot_leaves_none(site: Site) -> None:
     done = protected(site, snapshot_keep=0)
     assert (done["outcome"], done["report"]["protection"]["name"] in ours(site)) == ("ok", False)
+
+
+def test_a_guest_is_rolled_back_by_command_and_in_the_console(site: Site, open_console: OpenConsole) -> None:
+    lab, vmid = site.lab, site.post.vmid
+    older, newest = (protected(site, snapshot_keep=9)["report"]["protection"]["name"] for _ in range(2))
+    guest = lab.cluster.guests[vmid]
+    cores = guest.conf["cores"]
+    lab.cluster.update(vmid, cores=64)
+
+    code, said = typed(site, "rollback", str(vmid))
+    assert (code, newest in said, "lost for good" in said, "--yes" in said) == (2, True, True, True), said
+    lab.cluster.storages["fast"].kind = "zfspool"
+    code, said = typed(site, "rollback", older, "--yes")
+    assert (code, "refused" in said, f"pct delsnapshot {vmid} {newest}" in said) == (1, True, True), said
+    assert (guest.conf["cores"], lab.power.read(guest).running) == (64, True)
+    code, said = typed(site, "rollback", str(vmid), "--yes")
+    assert (code, guest.conf["cores"], lab.power.read(guest).running) == (0, cores, True), said
+
+    lab.cluster.storages["fast"].kind = "btrfs"
+    lab.cluster.update(vmid, cores=64)
+    page = open_console(site.server.url, "operator@example.com")
+    page.goto(f"/console/guests/{rows(site)[older]['guest_id']}")
+    check_page(page, "guest-snapshots")
+    page.get_by_label(f"Roll back to {older}").click()
+    check_page(page, "rollback")
+    page.get_by_role("button", name="Roll back and lose later data").click()
+    page.get_by_text(f"was rolled back to {older}. It is running.").wait_for()
+    assert (guest.conf["cores"], lab.power.read(guest).running) == (cores, True)

@@ -9,6 +9,7 @@ from nanny_ops.agent.operations.patch import Patch
 from nanny_ops.agent.operations.prune import Prune
 from nanny_ops.agent.operations.reboot import Reboot
 from nanny_ops.agent.operations.restart import Restart
+from nanny_ops.agent.operations.rollback import Rollback
 from nanny_ops.agent.operations.update import Update
 from nanny_ops.agent.order import Finding, Order, OrderSession
 from nanny_ops.protocol.operation import Kind
@@ -37,4 +38,4 @@ class Operation(Protocol):
         """Clean up after the result was delivered."""
 
 
-OPERATIONS: tuple[type[Operation], ...] = (Patch, Investigate, Reboot, Update, Prune, Restart, Drain)
+OPERATIONS: tuple[type[Operation], ...] = (Patch, Investigate, Reboot, Update, Prune, Restart, Drain, Rollback)

@@ -59,6 +59,7 @@ KINDS: dict[str, str] = {
     "reboot.ended": "a reboot has ended; outcome, target, agent and id",
     "update.ended": "the update of an agent has ended; outcome, agent and id",
     "prune.ended": "a removal of snapshots has ended; outcome, target, agent and id",
+    "rollback.ended": "a rollback that a user ordered has ended; outcome, target, agent and id",
     "drain.ended": "a step of a node's maintenance has ended; outcome, agent and id",
     "investigation.ended": "an investigation has ended; outcome, agent and id, and the cause with its rule if found",
     "window.created": "a window was created",

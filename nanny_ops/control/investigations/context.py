@@ -21,6 +21,7 @@ from nanny_ops.protocol.inventory import UNNAMED
 CHANGES = {
     "patch.ended": "patch",
     "reboot.ended": "reboot",
+    "rollback.ended": "rollback to a snapshot",
     "restart.ended": "service restart",
     "guest.migrated": "migrated",
     "guest.resized": "resized",

@@ -228,6 +228,7 @@ MODULES = {
     "prune": "patching.prune",
     "reboot": "patching.reboot",
     "restart": "patching.restart",
+    "rollback": "patching.rollback",
     "rollout": "rollouts.kind",
     "run": "chat.chat_run",
     "synthetic": "documents.synthetic",

@@ -8,7 +8,7 @@ from typing import Any
 from nanny_ops.errors import ProxmoxError, SnapshotImpossible, SnapshotInTheWay, TaskFailed, ValidationFailed
 from nanny_ops.machine.proxmox.power import Guest, await_idle, start
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace, TaskEnd, Upid, follow
-from nanny_ops.protocol.snapshot import PREFIX
+from nanny_ops.protocol.snapshot import NEWEST_ONLY, PREFIX
 
 #: Time limits in seconds of the task, and of the wait for the guest's locks afterwards.
 SECONDS = 300.0
@@ -16,8 +16,6 @@ IDLE = 120.0
 #: Maximum length of a name and of a description in Proxmox VE.
 MAX_NAME, MAX_DESCRIPTION = 40, 8192
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{1,39}")
-#: Storage types that only allow a rollback to the newest snapshot.
-NEWEST_ONLY = frozenset({"zfspool", "zfs"})
 _MISSING = re.compile(r"snapshot '[^']*' does not exist")
 
 
@@ -83,14 +81,14 @@ def rollback(
     Raises SnapshotInTheWay before anything is changed, and as :func:`create` and the start do.
     """
     _own(name)
-    _check_newest(api, guest, name)
+    check_newest(api, guest, name)
     _run_task(api, guest, lambda: api.post(f"{guest.path}/snapshot/{name}/rollback"), seconds, pace)
     if run_after:
         start(api, guest, pace=pace)
         await_idle(api, guest, IDLE, pace=pace)
 
 
-def _check_newest(api: Api, guest: Guest, name: str) -> None:
+def check_newest(api: Api, guest: Guest, name: str) -> None:
     """Raise SnapshotInTheWay if there are newer snapshots and a storage only allows a rollback to the newest.
 
     If that cannot be read, or Proxmox VE does not list a snapshot, the task itself fails.

@@ -20,6 +20,7 @@ def test_leaves_need_nothing_else(tmp_path: Path) -> None:
             "prune",
             "reboot",
             "restart",
+            "rollback",
             "update",
         }
         assert {one(context).name for one in COLLECTORS} == {"metrics", "proxmox"}

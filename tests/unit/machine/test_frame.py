@@ -110,6 +110,7 @@ def test_the_list_is_closed():
         "StartJob reboot",
         "StartJob prune",
         "StartJob restart",
+        "StartJob rollback",
         "StartJob drain",
         "GetJob",
         "CancelJob",

@@ -1,22 +1,27 @@
-"""``nanny-ops snapshot``: snapshots and backups that orders made, and the removal of old ones."""
+"""``nanny-ops snapshot``: snapshots and backups that orders made, the rollback to one, and the removal of old ones."""
 
+import uuid
 from dataclasses import asdict, replace
 from typing import Annotated, Any, get_args
 
 import typer
 
+from nanny_ops.cli.operator.patching.order import watch_to_end
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.operator.support.short_id import UUID
+from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, moment, show, show_one
+from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.prune import Prune, Pruning
-from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
+from nanny_ops.protocol.rollback import RollbackPreview
+from nanny_ops.protocol.snapshot import PREFIX, SnapshotKind, SnapshotRow, SnapshotState
 
 app = Noun("Snapshots and backups made by orders.")
 COLUMNS: dict[str, Column] = {
@@ -69,6 +74,43 @@ def show_snapshot(
     with connect() as client:
         found = client.snapshot(snapshot if UUID.fullmatch(snapshot.lower()) else _named(client, snapshot))
     show_one(asdict(found) if as_json else summary(found), as_json=as_json)
+
+
+@app.command("rollback")
+def roll_back(
+    snapshot: Annotated[
+        str,
+        typer.Argument(metavar="GUEST|SNAPSHOT", help="A guest, for its newest snapshot; or a snapshot's name or id."),
+    ],
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would be lost.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
+    watch: Annotated[
+        bool, typer.Option("--watch/--no-watch", help="Follow it; exit code 1 unless it succeeds.")
+    ] = True,
+    as_json: AsJson = False,
+) -> None:
+    """Roll a guest back to a snapshot of nanny-ops; all that it has written since is lost."""
+    with connect() as client:
+        snapshot_id = _to_roll_back(client, snapshot)
+        preview = client.preview_rollback(snapshot_id)
+        if preview.refusal:
+            raise Conflict(preview.refusal)
+        if dry_run and as_json:
+            show_one(asdict(preview), as_json=True)
+        else:
+            typer.echo("\n".join(map(printable, _describe_rollback(preview))), err=not dry_run)
+        if dry_run:
+            return
+        if not (yes or prompt.confirm(f"Roll guest {preview.vmid} back?")):
+            typer.echo("Nothing was ordered.", err=True)
+            raise typer.Exit(1)
+        placed = client.roll_back(snapshot_id, key=str(uuid.uuid4()))
+        if watch:
+            watch_to_end(client, placed, as_json=as_json)
+        elif as_json:
+            show_one(asdict(placed), as_json=True)
+        else:
+            typer.echo(placed.id)
 
 
 @app.command("prune")
@@ -165,6 +207,33 @@ def _where(client: Client, guest: str, agent: str, cluster: str) -> dict[str, st
             chosen = pick(within, guest, GUEST_NAMES, "guest")
         found["guest_id"] = chosen["id"]
     return found
+
+
+def _to_roll_back(client: Client, name: str) -> str:
+    """Return the id of a snapshot, or of the newest that an order made of a guest. Raises NotFound, Conflict."""
+    if not name.strip():
+        raise SettingsError("Name a guest or a snapshot.")
+    if UUID.fullmatch(name.lower()) and name.lower().startswith("snapshot-"):
+        return name.lower()
+    try:
+        guest_id = _where(client, name, "", "")["guest_id"]
+    except NotFound:
+        if name.startswith(PREFIX):
+            return _named(client, name)
+        raise
+    for row in client.snapshots(500, guest_id=guest_id, kind="snapshot"):
+        if row.operation_id and row.there is not False:
+            return row.id
+    raise NotFound(f"Guest {name} has no snapshot that nanny-ops made; roll back to others in Proxmox VE.")
+
+
+def _describe_rollback(preview: RollbackPreview) -> list[str]:
+    made = f" of {moment(preview.made_at)} UTC ({age(preview.made_at)})" if preview.made_at else ""
+    return [
+        f"Guest {preview.vmid} ({preview.guest}) on {preview.node} returns to the snapshot {preview.snapshot}{made}.",
+        *(f"  - {effect}" for effect in preview.effects),
+        *(f"Warning: {warning}" for warning in preview.warnings),
+    ]
 
 
 def _named(client: Client, name: str) -> str:

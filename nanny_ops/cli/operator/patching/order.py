@@ -69,7 +69,7 @@ def run(
         request = {"agent_id": agent_id, **({"vmid": vmid} if vmid else {}), **given}
         placed = client.place_order(kind, request, key=str(uuid.uuid4()))
         if watch:
-            _show_end(_follow(client, placed, as_json=as_json), as_json=as_json)
+            watch_to_end(client, placed, as_json=as_json)
         elif as_json:
             show_one(asdict(placed), as_json=True)
         else:
@@ -115,7 +115,7 @@ def cancel(order: OrderId, as_json: AsJson = False) -> None:
 def watch_order(order: OrderId, as_json: AsJson = False) -> None:
     """Follow an order of any kind to its end; exit code 1 unless it succeeds."""
     with connect() as client:
-        _show_end(_follow(client, client.order(order), as_json=as_json), as_json=as_json)
+        watch_to_end(client, client.order(order), as_json=as_json)
 
 
 def show_orders(client: Client, orders: Sequence[Order | Reboot | Investigation], *, as_json: bool) -> None:
@@ -184,9 +184,10 @@ def _reservation(order: Order) -> str | None:
     return f"reserved until its agent reports the end, or {moment(order.holds_until)} UTC"
 
 
-def _follow(client: Client, order: Order, *, as_json: bool) -> Order:
+def watch_to_end(client: Client, order: Order, *, as_json: bool) -> None:
+    """Follow an order and print how it ended; the exit code is 1 unless it succeeds."""
     follow_order(client, order, "order", "orders", as_json=as_json)
-    return client.order(order.id)
+    _show_end(client.order(order.id), as_json=as_json)
 
 
 def _show_end(order: Order, *, as_json: bool) -> None:

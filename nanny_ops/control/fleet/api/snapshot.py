@@ -7,10 +7,13 @@ from fastapi import Query
 
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
+from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.patching import rollback
 from nanny_ops.protocol.operation import parse_vmid
+from nanny_ops.protocol.rollback import RollbackPreview
 from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState
 
 router = Router(prefix="/api/snapshots", tags=["snapshots"])
@@ -59,3 +62,9 @@ async def list_snapshots(
 async def get_snapshot(snapshot_id: str, person: AsPerson, control: Control) -> SnapshotRow:
     """Show a snapshot or backup: the order that made it, whether it exists, and the age of this information."""
     return await control.database.read(lambda tx: snapshot.show(tx, person, snapshot_id, control.clock()))
+
+
+@router.get("/{snapshot_id}/rollback", responses=MISSING)
+async def preview_rollback(snapshot_id: str, person: AsPerson, control: Control) -> RollbackPreview:
+    """Say what a rollback to a snapshot would lose, and what is in its way; ``POST /api/orders`` orders it."""
+    return await agent_query.plan(control, lambda tx: rollback.preview(tx, person, snapshot_id, control.clock()))

@@ -1,4 +1,4 @@
-"""Orders to remove snapshots that are open on a guest."""
+"""Open orders that remove snapshots of a guest, or roll it back to one."""
 
 from sqlalchemy import select
 
@@ -11,6 +11,6 @@ from nanny_ops.protocol.operation import OPEN
 
 def open_on(tx: Tx, scope: str, target: str) -> list[StoredOrder]:
     """Return the orders about a guest's snapshots that have not ended."""
-    chosen = (operations.c.kind == "prune") & operations.c.status.in_(OPEN) & same_target(scope, target)
+    chosen = operations.c.kind.in_(("prune", "rollback")) & operations.c.status.in_(OPEN) & same_target(scope, target)
     found = select(operations).join(agents, agents.c.id == operations.c.agent_id).where(chosen)
     return [StoredOrder(**row._mapping) for row in tx.connection.execute(found)]

@@ -36,6 +36,7 @@ RECORDS: dict[str, dict[str, Any]] = {
     "prune": {**GUEST, "snapshots": [{"name": "nanny-1", "operation_id": "patch-1"}]},
     "update": {"release_id": "r", "version": "1", "sha256": "0" * 64, "size": 1, "url": ""},
     "restart": {**GENERIC, "spec": {"unit": "cron", "timeout_seconds": 600}},
+    "rollback": {**GENERIC, **GUEST, "spec": {"snapshot": "nanny-1", "made_before": "p", "timeout_seconds": 600}},
     "drain": {**GENERIC, "spec": {"action": "restore", "timeout_seconds": 600}},
 }
 

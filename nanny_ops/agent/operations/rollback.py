@@ -1,0 +1,36 @@
+"""Rollbacks of a guest to a snapshot of nanny-ops."""
+
+from typing import ClassVar
+
+from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
+from nanny_ops.agent.order import Finding, Order, Refused, convert_record
+from nanny_ops.machine.verbs import RollbackJob
+from nanny_ops.protocol.operation import Kind, Outcome
+from nanny_ops.protocol.order import REASON_CAP, OrderRecord, OrderResult
+
+
+class Rollback(JobOperation[OrderRecord]):
+    """Rolls a guest of this node back."""
+
+    kind: ClassVar[Kind] = "rollback"
+    record = OrderRecord
+    result_path = "/api/orders/{id}/result"
+
+    async def prepare(self, order: Order) -> RollbackJob:
+        """Return the job of an order. Raises Refused."""
+        record, vmid = convert_record(order, OrderRecord), vmid_of(order)
+        if vmid is None:
+            raise Refused(Outcome.REFUSED, "The order names no guest.")
+        return RollbackJob(
+            job_id=order.id,
+            vmid=vmid,
+            guest=guest_of(order),
+            snapshot=str(record.spec.get("snapshot", "")),
+            operation_id=str(record.spec.get("made_before", "")),
+            timeout_seconds=record.timeout_seconds,
+        )
+
+    def result(self, order: Order, finding: Finding) -> OrderResult:
+        """Return the body that reports a result."""
+        reason = finding.reason[:REASON_CAP]
+        return OrderResult(outcome=finding.outcome, reason=reason, lease=order.lease, claim=order.claim)

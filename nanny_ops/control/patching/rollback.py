@@ -1,0 +1,191 @@
+"""Orders to roll a guest back to a snapshot that an order made, and what to tell a person beforehand."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import own_machine, snapshot
+from nanny_ops.control.fleet.store import (
+    patch_status_store,
+    proxmox_store,
+    selection_store,
+    snapshot_store,
+    storage_store,
+)
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.orders import capacity as order_capacity
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import target as order_target
+from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.store import prune_store
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.rollback import RollbackPreview, RollbackRequest, permitting_operation
+from nanny_ops.protocol.snapshot import NEWEST_ONLY, SnapshotRow
+
+#: Outcomes after which the guest was rolled back, and those after which it may have been.
+DONE = (Outcome.OK, Outcome.TARGET_STOPPED)
+DOUBTFUL = (Outcome.ROLLBACK_FAILED, Outcome.UNKNOWN, Outcome.AGENT_ERROR)
+UNCHECKED = "It has not been checked since its rollback."
+BY_HAND = "Roll it back in Proxmox VE."
+
+
+@dataclass(frozen=True, kw_only=True)
+class RollbackSpec:
+    """What is needed of a stored request."""
+
+    snapshot: str = ""
+
+
+class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
+    """Rolls one guest back."""
+
+    name = "rollback"
+    noun = "rollback"
+    request = RollbackRequest
+    #: The person has agreed to lose what the guest has written until now, and not its next hours too.
+    lifetime = timedelta(minutes=15)
+    uncancellable = "The guest is already being rolled back."
+
+    def draft(self, tx: Tx, person: Person, agent: Agent, request: RollbackRequest, now: datetime) -> Draft:
+        """Check the snapshot, the agent and its policy. Raises Conflict, NotFound, ValidationFailed."""
+        del person
+        target = order_target.find(tx, agent, request.vmid)
+        if (guest := target.guest) is None:
+            raise NotFound(f"The agent on {agent.hostname} has reported no guest {target.vmid}.")
+        if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", request.snapshot)) is None:
+            raise ValidationFailed(
+                f"snapshot: nanny-ops has made no snapshot {request.snapshot!r} of guest {guest.vmid}, and uses no "
+                f"other; 'nanny-ops snapshot list --guest {guest.vmid}' shows those that it has made.",
+                field="snapshot",
+            )
+        _require_usable(snapshot.to_responses(tx, [row], now)[0])
+        _require_free(tx, guest)
+        if selection_store.reporting(tx, [agent.team_id]).get((guest.scope, guest.node), agent.id) != agent.id:
+            raise Conflict(f"Guest {guest.vmid} is on {guest.node}; send the order to the agent of that node.")
+        _require_allowed(tx, agent, guest.vmid, now)
+        spec = {"snapshot": row.name, "made_before": row.operation_id, "timeout_seconds": request.timeout_seconds}
+        return Draft(target=target.name, vmid=guest.vmid, spec=spec)
+
+    def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:
+        """Forget the guest's last check, which makes its updates unknown and a new check due."""
+        del result
+        if order.outcome not in (*DONE, *DOUBTFUL):
+            return
+        scope, target = status_update.place(tx, order)
+        if (kept := patch_status_store.find(tx, scope, target)) is not None:
+            patch_status_store.put(tx, replace(kept, looked_at=None, tried_at=None, trouble=UNCHECKED))
+        row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
+        if order.outcome in DONE and row is not None and row.state in snapshot_store.MANAGED_STATES:
+            snapshot.mark(tx, row, "rolled_back", now)
+
+
+KIND = RollbackKind()
+
+
+def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> RollbackPreview:
+    """Say what a rollback to a snapshot would do, and what stands in its way. Raises NotFound."""
+    row = snapshot.show(tx, person, snapshot_id, now)
+    guest = proxmox_store.guest(tx, row.guest_id or "", person.teams)
+    agent_id = selection_store.reporting(tx, [guest.team_id]).get((guest.scope, guest.node), "") if guest else ""
+    try:
+        _require_usable(row)
+        if (agent := agent_store.get(tx, agent_id, person.teams)) is None:
+            raise Conflict(f"No agent runs on the node of guest {row.vmid}. {BY_HAND}")  # noqa: TRY301
+        request = RollbackRequest(agent_id=agent.id, vmid=row.vmid, snapshot=row.name)
+        order_service.draft(tx, person, "rollback", agent, request, now)
+        refusal = ""
+    except (Conflict, NotFound, ValidationFailed) as error:
+        refusal = error.message
+    return RollbackPreview(
+        snapshot=row.name,
+        made_at=row.made_at,
+        guest_id=row.guest_id,
+        guest=row.guest,
+        vmid=row.vmid,
+        node=row.node,
+        agent_id=agent_id,
+        effects=_effects(guest) if guest else [],
+        warnings=_warnings(tx, guest, row.name) if guest else [],
+        refusal=refusal,
+    )
+
+
+def _require_usable(row: SnapshotRow) -> None:
+    """Raise Conflict unless it is a snapshot that an ended order made, and that may still exist."""
+    if row.kind != "snapshot":
+        raise Conflict(f"{row.name} is a backup; restore it in Proxmox VE.")
+    if row.there is False:
+        raise Conflict(f"The snapshot {row.name} does not exist any more. {row.why}".strip())
+    if row.operation_id is None:
+        raise Conflict(f"No known order made the snapshot {row.name}, so nanny-ops does not use it. {BY_HAND}")
+    if row.in_use:
+        raise Conflict(f"The patch {row.operation_id} has not ended; wait for it, or cancel it.")
+
+
+def _require_free(tx: Tx, guest: Guest) -> None:
+    """Raise Conflict for the control plane's own guest, and for one whose snapshots another order is about."""
+    if any(own.id == guest.id for own in own_machine.guests(tx, guest.team_id, [guest.scope])):
+        raise Conflict(f"The control plane runs in guest {guest.vmid}, and would lose this order with it. {BY_HAND}")
+    for other in prune_store.open_on(tx, guest.scope, f"{guest.kind}:{guest.vmid}"):
+        raise Conflict(f"The order {other.id} about the snapshots of guest {guest.vmid} is {other.status}.")
+
+
+def _require_allowed(tx: Tx, agent: Agent, vmid: int, now: datetime) -> None:
+    """Raise Conflict if the agent is too old, or its policy forbids the rollback."""
+    if KIND.name not in agent.features:
+        version = agent.version or "unknown"
+        raise Conflict(
+            f"The agent on {agent.hostname} (version {version}) cannot roll a guest back on order. "
+            "Update the agent, or roll the guest back in Proxmox VE."
+        )
+    if (policy := policies.get_policy(tx, agent)) is not None:
+        limited = policy.scripts is not None or policy.signatures == "offline" or policy.threshold > 1
+        operation = permitting_operation(policy.operations, limits_scripts=limited)
+        policies.require_allowed(tx, agent, operation, vmid, now, mode="apply")
+
+
+def _effects(guest: Guest) -> list[str]:
+    stop = "HA powers the guest off" if guest.body.get("ha_state") else "The guest is powered off"
+    power = {
+        "running": f"{stop} without a shutdown, and it is started again afterwards.",
+        "stopped": "The guest is stopped, and stays so.",
+    }
+    return [
+        "All that was written to its disks since the snapshot is lost for good: files, databases, mail and logs.",
+        "Its configuration in Proxmox VE returns to that time too.",
+        power.get(guest.status, "If the guest runs, it is powered off without a shutdown and started again."),
+        "The updates since then are undone. The next patch installs them again, unless you add a hold.",
+    ]
+
+
+def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
+    warnings = []
+    if guest.lock:
+        warnings.append(f"The guest is locked ({guest.lock}). Proxmox VE rolls no locked guest back.")
+    if guest.body.get("ha_state") == "error":
+        warnings.append("The HA state of the guest is 'error', in which HA would not start it again.")
+    listed = guest.body.get("snapshots") or []
+    made = next((item.get("at", 0) for item in listed if item["name"] == name), None)
+    newer = [item["name"] for item in listed if made and (item.get("at", 0) > made or item.get("parent") == name)]
+    if newer and (storages := _newest_only(tx, guest)):
+        warnings.append(
+            f"The ZFS storage {', '.join(storages)} can only be rolled back to its newest snapshot. "
+            f"First remove {', '.join(newer)} in Proxmox VE; nanny-ops removes nothing for a rollback."
+        )
+    return warnings
+
+
+def _newest_only(tx: Tx, guest: Guest) -> list[str]:
+    """Return the storages of a guest's disks that allow a rollback to the newest snapshot only."""
+    disks = [str(value) for key, value in guest.body.items() if order_capacity.DISK.fullmatch(key)]
+    used = {found[1] for disk in disks if (found := order_capacity.VOLUME.match(disk))}
+    storages = storage_store.of_scope(tx, guest.scope).values()
+    return sorted({item.name for item in storages if item.name in used and item.kind in NEWEST_ONLY})

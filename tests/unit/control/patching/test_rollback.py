@@ -1,0 +1,108 @@
+"""Orders to roll a guest back: by the API and in the console."""
+
+import html
+from datetime import datetime
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.machine.policy import Policy, report
+from nanny_ops.protocol.clock import stamp
+from tests.support.console_site import Reporter
+from tests.support.operator_client import place_patch, sign_in_as, submit
+
+ORDER = {"kind": "rollback", "agent_id": "a1", "vmid": 100, "snapshot": "nanny-1"}
+
+
+@pytest.fixture
+def preview(fleet: TestClient, now: datetime) -> str:
+    """Patch web1 with the snapshot nanny-1, check it, and return the path of the rollback's preview."""
+    protection = {"kind": "snapshot", "name": "nanny-1", "ours": True, "made_at": stamp(now)}
+    Reporter(fleet).finish(place_patch(fleet, "apply"), "nginx", report={"protection": protection})
+    Reporter(fleet).finish(place_patch(fleet))
+    return f"/api/snapshots/{fleet.get('/api/snapshots').json()['items'][0]['id']}/rollback"
+
+
+def change(fleet: TestClient, work: Any) -> None:
+    fleet.app.state.control.database.write_now(work)
+
+
+def refusal(fleet: TestClient, preview: str) -> str:
+    """Return why the order is refused, which its preview must have said."""
+    said, answer = fleet.get(preview).json()["refusal"], fleet.post("/api/orders", json=ORDER)
+    assert answer.status_code == 409, answer.text
+    assert said
+    assert said in answer.json().values() or said in answer.text
+    return said
+
+
+def test_afterwards_the_guest_is_not_up_to_date(fleet: TestClient, preview: str) -> None:
+    def updates() -> str:
+        return fleet.get("/api/proxmox/guests?vmid=100").json()["items"][0]["upkeep"]["state"]
+
+    order = fleet.post("/api/orders", json=ORDER).json()
+    assert order["id"] in refusal(fleet, preview), "one at a time"
+    assert updates() == "up_to_date"
+    assert fleet.post(f"/api/orders/{order['id']}/result", json={"outcome": "ok"}).is_success
+    assert (updates(), fleet.get(preview.removesuffix("/rollback")).json()["state"]) == ("unknown", "rolled_back")
+
+
+@pytest.mark.parametrize("fields", [{"snapshot": "before-upgrade"}, {"vmid": 102}, {"vmid": ""}, {"vmid": " "}])
+def test_only_our_snapshot_of_that_guest_is_used(fleet: TestClient, preview: str, fields: dict[str, Any]) -> None:
+    assert fleet.post("/api/orders", json=ORDER | fields).status_code == 422
+
+
+def test_an_older_agent_is_named(fleet: TestClient, preview: str) -> None:
+    change(fleet, lambda tx: agent_store.change(tx, "a1", features=["patch", "prune"]))
+    assert "Update the agent, or roll the guest back in Proxmox VE" in refusal(fleet, preview)
+
+
+def test_the_guest_of_the_control_plane_is_left_alone(fleet: TestClient, preview: str) -> None:
+    change(fleet, lambda tx: inventory_store.mark_guests(tx, ["guest-100"], tags="nanny-ops"))
+    assert "control plane runs in guest 100" in refusal(fleet, preview)
+
+
+@pytest.mark.parametrize(
+    ("rules", "is_allowed"),
+    [
+        ({}, True),
+        ({"modes": {"dry-run"}}, False),
+        ({"operations": {"reboot"}}, False),
+        ({"targets": {"101"}}, False),
+        ({"signatures": "offline"}, False),
+        ({"scripts": {"0" * 64}}, False),
+        ({"signatures": "offline", "operations": {"rollback"}}, True),
+    ],
+)
+def test_node_and_control_plane_allow_it_like_a_patch(
+    fleet: TestClient, preview: str, rules: dict[str, Any], is_allowed: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("nanny_ops.control.http.agent_query.TIMEOUT", 0)
+    policy = Policy(**rules)
+    assert fleet.post("/api/agent-policy", json=vars(report(policy, "policy.toml"))).is_success
+    assert (not policy.refuses_operation("rollback", "100")) is is_allowed
+    assert fleet.post("/api/orders", json=ORDER).status_code == (201 if is_allowed else 409)
+
+
+def test_the_console_says_what_is_lost_and_orders_once(fleet: TestClient, console: TestClient, preview: str) -> None:
+    change(fleet, lambda tx: inventory_store.mark_guests(tx, ["guest-100"], lock="backup"))
+    page = preview.replace("/api/", "/console/")
+    assert f'href="{page}"' in console.get("/console/guests/guest-100").text
+    text = html.unescape(console.get(page).text)
+    assert [words for words in ("lost for good", "started again", "locked (backup)") if words not in text] == []
+    assert "Roll back and lose" not in sign_in_as(fleet, "viewer").get(page).text
+    for _ in range(2):
+        answer = submit(console, page, "/console/rollbacks", agent_id="a1", vmid="100", snapshot="nanny-1", key="k")
+        assert "<h1>Rollback of" in answer.text
+    assert fleet.get("/api/orders?kind=rollback").json()["total"] == 1
+
+
+def test_the_console_removes_the_snapshots_of_a_guest(fleet: TestClient, console: TestClient, preview: str) -> None:
+    answer = submit(console, "/console/guests/guest-100", "/console/prunes", guest_id="guest-100")
+    assert "<h1>Snapshot removal of" in answer.text
+    assert fleet.get("/api/prunes").json()["items"][0]["snapshots"] == ["nanny-1"]
+    again = submit(console, "/console/guests/guest-100", "/console/prunes", guest_id="guest-100")
+    assert (again.status_code, "Nothing is removed" in again.text) == (409, True)
