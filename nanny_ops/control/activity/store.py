@@ -39,6 +39,7 @@ class Filter:
     agents: Collection[str] = ()
     not_by: str = ""
     since: datetime | None = None
+    before: datetime | None = None
 
     def where(self) -> ColumnElement[bool]:
         """Return the condition."""
@@ -47,6 +48,8 @@ class Filter:
             found &= operations.c.status.in_(STATUSES[self.state])
         if self.target:
             found &= (operations.c.target == self.target) & operations.c.agent_id.in_(self.agents)
+        if self.before:
+            found &= operations.c.created_at < self.before
         if self.not_by:
             found &= operations.c.created_by != self.not_by
         return found & (operations.c.created_at >= self.since) if self.since else found

@@ -9,7 +9,7 @@ from nanny_ops.protocol.operation import Outcome
 
 _WORDS = {
     "ok": "ok nothing_to_do completed done succeeded online quorate healthy active available up_to_date "
-    "supported approved",
+    "supported approved ready",
     "busy": "pending delivered running in_progress open checking ordered queued waiting",
     "warn": "partial blocked expired stale paused awaiting_approval ending rolled_back forbidden limited",
     "bad": "failed offline no_quorum halted unreachable",

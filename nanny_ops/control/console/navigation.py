@@ -1,7 +1,8 @@
 """The entries of the sidebar, and addresses that several features link to."""
 
 from dataclasses import dataclass
-from urllib.parse import urlencode
+from ipaddress import ip_address
+from urllib.parse import quote, urlencode
 
 from nanny_ops.control.accounts.principal import Person, Role
 
@@ -27,17 +28,18 @@ ENTRIES = (
     Entry("", "Overview", "/console", "overview"),
     Entry("", "Reports", "/console/reports", "log"),
     Entry("", "Chat", "/console/chat", "chat"),
-    Entry("Fleet", "Guests", "/console/guests", "lxc"),
+    Entry("Fleet", "Guests", "/console/guests", "lxc", related=("/console/snapshots",)),
     Entry("Fleet", "Nodes", "/console/nodes", "node"),
     Entry("Fleet", "Updates", "/console/updates", "download"),
     Entry("Fleet", "Storage", "/console/storage", "storage"),
     Entry("Fleet", "Agents", "/console/agents", "agent", related=("/device", "/console/join")),
     Entry("Fleet", "Events", "/console/events", "event"),
-    Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches", "/console/maintenances")),
+    Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches",)),
     Entry("Work", "Schedules", "/console/schedules", "calendar", related=("/console/new-schedule",)),
     Entry("Work", "Windows", "/console/windows", "busy", related=("/console/new-window",)),
     Entry("Work", "Holds", "/console/holds", "plain"),
     Entry("Work", "Rollouts", "/console/rollouts", "rings"),
+    Entry("Work", "Maintenance", "/console/maintenances", "wrench", related=("/console/new-maintenance",)),
     Entry("Work", "Investigations", "/console/investigations", "search"),
     Entry("Work", "Playbooks", "/console/playbooks", "play", related=("/console/playbook-runs",)),
     Entry("Administration", "Notifications", "/console/notifications", "bell"),
@@ -57,6 +59,16 @@ def entries_for(person: Person) -> list[Entry]:
 def manual_url(name: str) -> str:
     """Return the address of a page of the manual, such as ``patching#limits``."""
     return "/console/manual" if name == "README" else f"/console/manual/{name}"
+
+
+def proxmox_url(node_ip: str, resource: str) -> str:
+    """Return the address of a resource such as ``lxc/101`` in a node's web interface; empty without a valid address."""
+    try:
+        address = ip_address(node_ip.partition("%")[0])
+    except ValueError:
+        return ""
+    host = f"[{address}]" if address.version == 6 else address
+    return f"https://{host}:8006/#v1:0:={quote(resource, safe='')}"
 
 
 def node_url(node: str, cluster: str | None) -> str:

@@ -86,6 +86,11 @@ def order_result(order: Order) -> str:
     return "It has rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""
 
 
+def maintenance_state(state: str, is_plan: bool) -> str:
+    """Return the state of a maintenance or of one of its nodes; a plan completes nothing, but finds them ready."""
+    return {"completed": "ready", "done": "ready", "failed": "blocked"}.get(state, state) if is_plan else state
+
+
 def why_unprotected(order: Order) -> str:
     """Return why a patch ran without the snapshot or backup that was asked for; empty if it did not."""
     return (order.result or {}).get("unprotected") or ""

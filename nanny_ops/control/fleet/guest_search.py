@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import cache
 from typing import Any, Literal, NamedTuple
 
@@ -36,9 +36,22 @@ class Entry(NamedTuple):
         return _system(self.upkeep).get("version", "")
 
     @property
+    def home(self) -> tuple[str, str, str]:
+        """Return cluster, node and scope; outside clusters, many nodes are called ``pve``."""
+        return self.cluster, self.guest.node, self.guest.scope
+
+    @property
     def updates(self) -> Updates:
         """Return its patch status as one keyword; empty for a template."""
         return "" if self.guest.template else updates_of(self.upkeep)
+
+
+class Care(NamedTuple):
+    """When a guest was last patched and backed up; ``has_backup`` is None where that is unknown."""
+
+    patched_at: datetime | None
+    backed_up_at: datetime | None
+    has_backup: bool | None
 
 
 @dataclass(frozen=True)
@@ -53,6 +66,7 @@ class GuestQuery:
     status: str = ""
     updates: Updates = ""
     sort: Literal["", "name", "node", "status", "updates"] = ""
+    group: Literal["", "node"] = ""
 
     @property
     def needs_updates(self) -> bool:
@@ -115,6 +129,19 @@ def usage_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, tuple[float | None, 
     return found
 
 
+def care_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, Care]:
+    """Return the last patch and the last backup of guests, by id."""
+    ids = [entry.guest.id for entry in entries]
+    patches, backups = guest_search_store.last_patches(tx, ids), guest_search_store.backups(tx, ids)
+    found = {}
+    for key in ids:
+        backup = backups.get(key, {})
+        seconds = backup.get("last_at", 0)
+        at = datetime.fromtimestamp(seconds, UTC) if 0 < seconds < 2**37 else None  # a machine may report any number
+        found[key] = Care(patches.get(key), at, True if at else backup.get("found"))
+    return found
+
+
 def updates_of(found: Assessment) -> Updates:
     """Return the patch status of a guest or host as one keyword."""
     return "security" if found.state == "pending" and found.waits.security else found.state
@@ -133,7 +160,9 @@ def find(entries: Sequence[Entry], query: GuestQuery) -> list[Entry]:
     if words := set(query.q.casefold().split()):
         found = [entry for entry in found if all(map(_text(entry).__contains__, words))]
         found.sort(key=lambda entry: words.isdisjoint((entry.guest.name.casefold(), str(entry.guest.vmid))))
-    return sorted(found, key=SORT_KEYS[query.sort]) if query.sort else found
+    if query.sort:
+        found.sort(key=SORT_KEYS[query.sort])
+    return sorted(found, key=lambda entry: entry.home) if query.group else found
 
 
 def choices(entries: Sequence[Entry], query: GuestQuery) -> dict[str, list[str]]:

@@ -217,9 +217,11 @@ class Site:
         }
         return made[route]() if route in made else {}
 
+    def snapshot_vmid(self) -> str:
+        return str(self.call("GET", f"patches/{self.patched()}")["vmid"])
+
     def snapshot_guest(self) -> str:
-        vmid = self.call("GET", f"patches/{self.patched()}")["vmid"]
-        return self.first(f"proxmox/guests?vmid={vmid}")
+        return self.first(f"proxmox/guests?vmid={self.snapshot_vmid()}")
 
     def new(self, noun: str) -> str:
         """Return the id of a thing, new if requests can use it up; ``one`` returns the same each time."""

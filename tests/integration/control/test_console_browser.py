@@ -8,14 +8,20 @@ from playwright.sync_api import Page, expect
 
 from nanny_ops.protocol.clock import now
 from tests.integration.control.conftest import PASSWORD, STRANGER, Server, email, enrol_by, make_server, sign_in
-from tests.support.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, crawl, fits, violations
+from tests.support.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, check_page, crawl, fits, violations
 from tests.support.console_site import HOSTILE, MARKUP, Reporter
 
 pytestmark = pytest.mark.timeout(300)
 #: Pages that the test of hostile texts has no object for, and those that show no such text.
-NOT_FILLED = {"/console/chat/runs/{run_id}", "/console/maintenances/{order_id}", "/console/playbook-runs/{run_id}"}
+NOT_FILLED = {
+    "/console/chat/runs/{run_id}",
+    "/console/maintenances/{order_id}",
+    "/console/playbook-runs/{run_id}",
+    "/console/snapshots/{snapshot_id}/rollback",
+}
 WITHOUT_TEXTS = {
     "/device",
+    "/console/maintenances",
     "/console/manual",
     "/console/manual/{name:path}",
     *(
@@ -73,6 +79,30 @@ def test_a_selection_survives_typing_another_name(plane: Server, open_console: O
         page.get_by_label(f"Select {name}").check()
     page.get_by_role("button", name="Dry run for selected").click()
     expect(page.locator("#targets tbody th")).to_have_text(["app-2222", "app-3499"])
+
+
+def test_guests_are_grouped_and_orders_exported(plane: Server, open_console: OpenConsole) -> None:
+    page = open_console(plane.url)
+    page.goto("/console/guests")
+    page.get_by_label("Group by node").check()
+    expect(page.locator("tr.group")).to_contain_text("2,500 guests")
+    page.get_by_label("Select app-1009").check()
+    check_page(page, "guests-grouped")
+    page.get_by_role("button", name="Dry run for selected").click()
+    page.keyboard.press("Control+k")
+    page.keyboard.type("export orders\n")
+    page.get_by_label("To", exact=True).fill("2020-01-01")
+    expect(page.get_by_text("No orders.")).to_be_visible()
+    page.get_by_label("To", exact=True).fill("2999-01-01")
+    expect(page.locator("#orders")).to_contain_text("app-1009")
+    check_page(page, "orders-filtered")
+    with page.expect_download() as download:
+        page.get_by_role("link", name="Download CSV").click()
+    assert ",Dry run,lxc:1009,app-1009,pve1," in download.value.path().read_text()
+    page.get_by_role("link", name="Manual").click()
+    expect(page.locator("h2#order")).to_be_in_viewport()
+    page.goto("/console/manual/patching")
+    check_page(page, "manual")
 
 
 def test_the_keyboard_is_enough(plane: Server, open_console: OpenConsole) -> None:

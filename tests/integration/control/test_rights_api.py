@@ -200,6 +200,8 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
         "/tools/": lambda: {"targets": [str(site.vmid)]},
         "/mcp": lambda: {"jsonrpc": "2.0", "id": 1, "method": "tools/list"},
         "/holds$": lambda: {"package": name, "reason": "x", "agent_id": site.agent},
+        "^/console/maintenances$": lambda: {"nodes": site.agent},
+        "/rollbacks$": lambda: {"agent_id": site.agent, "snapshot": "nanny-1", "vmid": site.snapshot_vmid()},
         "/batches$": lambda: {"agent_id": site.agent},
         "/playbooks/": lambda: {"team_id": TEAM, "check": "true"},
         "/new-(schedule|window)$|/edit$|^/console/windows/[^/]*$": lambda: {"name": name, **TIME_FORM, **DRY},

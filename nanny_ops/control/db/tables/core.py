@@ -300,6 +300,7 @@ operations = Table(
     Index("ix_operations_team_id_created_at", "team_id", "created_at"),
     Index("ix_operations_team_id_kind_created_at", "team_id", "kind", "created_at"),
     Index("ix_operations_team_id_kind_agent_id_created_at", "team_id", "kind", "agent_id", "created_at"),
+    Index("ix_operations_vmid", "vmid"),
     Index("ix_operations_status_expires_at", "status", "expires_at"),
 )
 

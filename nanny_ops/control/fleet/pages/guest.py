@@ -1,18 +1,21 @@
 """The list of guests, and one guest."""
 
+from collections import Counter
 from typing import Annotated, Any
 
 from fastapi import Depends, Request, Response
 
 from nanny_ops.control.activity import event as activity_event
 from nanny_ops.control.activity import target_detail
-from nanny_ops.control.console import shared_read
+from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.download import csv_file
+from nanny_ops.control.console.navigation import proxmox_url
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet, guest_search, snapshot
-from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
+from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http.page import Paging
 from nanny_ops.protocol.clock import stamp_optional
@@ -20,7 +23,7 @@ from nanny_ops.protocol.clock import stamp_optional
 router = make_router("/console/guests")
 COLUMNS = (
     "vmid", "name", "type", "node", "cluster", "pool", "status", "tags", "distribution", "version",
-    "updates", "pending", "security", "checked_at",
+    "updates", "pending", "security", "checked_at", "patched_at", "backed_up_at",
 )  # fmt: skip
 
 
@@ -38,38 +41,53 @@ async def all_guests(visit: Visit, *, rated: bool = True) -> list[Entry]:
 
 
 @router.get("")
+@directory.page("Guests", "console#find-a-guest", also="containers virtual machines")
 async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response:
     """Show a page of the guests that match."""
     entries = await all_guests(visit, rated=query.needs_updates)
     found = guest_search.find(entries, query)
     shown = found[paging.offset : paging.offset + paging.limit]
-    shown, usage = await visit.control.database.read(
+    shown, usage, care = await visit.control.database.read(
         lambda tx: (
             shown if query.needs_updates else guest_search.rate(tx, shown, visit.now),
             guest_search.usage_of(tx, shown),
+            guest_search.care_of(tx, shown),
         )
     )
     listed, choices = paging.of(shown, len(found)), guest_search.choices(entries, query)
+    homes = Counter(entry.home for entry in found) if query.group else {}
     return visit.render(
-        "guest_list.html", usage=usage, listed=listed, query=query, choices=choices, everyone=len(entries)
+        "guest_list.html",
+        usage=usage,
+        care=care,
+        homes=homes,
+        listed=listed,
+        query=query,
+        choices=choices,
+        everyone=len(entries),
     )
 
 
 @router.get("/list.csv")
+@directory.action("Export guests", "/console/guests", role="viewer", also="download csv")
 async def download_guests(visit: AsVisit, query: Wanted) -> Response:
     """Download all guests that match."""
-    return csv_file("guests", COLUMNS, map(_row, guest_search.find(await all_guests(visit), query)))
+    found = guest_search.find(await all_guests(visit), query)
+    care = await visit.control.database.read(lambda tx: guest_search.care_of(tx, found))
+    return csv_file("guests", COLUMNS, (_row(entry, care[entry.guest.id]) for entry in found))
 
 
-def _row(entry: Entry) -> tuple[object, ...]:
+def _row(entry: Entry, care: Care) -> tuple[object, ...]:
     guest, upkeep = entry.guest, entry.upkeep
     counts = (None, None) if upkeep.state == "unknown" else (upkeep.pending, upkeep.security)
     identity = (guest.vmid, guest.name, guest.kind, guest.node, entry.cluster, guest.pool, entry.status)
     system = (" ".join(entry.tags), entry.distribution, entry.version)
-    return *identity, *system, entry.updates, *counts, stamp_optional(upkeep.kept.looked_at)
+    times = map(stamp_optional, (upkeep.kept.looked_at, care.patched_at, care.backed_up_at))
+    return *identity, *system, entry.updates, *counts, *times
 
 
 @router.get("/{guest_id}")
+@directory.page("Guest", "patching")
 async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period = "") -> Response:
     """Show all that is known of a guest."""
     person, now = visit.person, visit.now
@@ -82,13 +100,23 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
             "target": target_detail.of_guest(tx, person, guest_id, now),
             "usage": chart_pages.read(tx, row, period, now),
             "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
+            "proxmox_url": _proxmox_url(tx, row),
             "events": [found for found in events if found["id"] == guest_id][:8],
         }
 
     return visit.render("guest.html", **await visit.control.database.read(read))
 
 
+def _proxmox_url(tx: Tx, guest: proxmox_store.Guest | proxmox_store.Node) -> str:
+    """Return the address of a guest in the web interface of its node; empty if it is gone or that is unknown."""
+    if not isinstance(guest, proxmox_store.Guest) or guest.gone_at:
+        return ""
+    node = proxmox_store.known_node(tx, guest.scope, guest.node)
+    return proxmox_url(node.ip, f"{guest.kind}/{guest.vmid}") if node else ""
+
+
 @router.get("/{guest_id}/updates.csv")
+@directory.action("Export the updates of a guest", "/console/guests", role="viewer", also="download csv")
 async def download_updates(visit: AsVisit, guest_id: str) -> Response:
     """Download the pending updates of a guest."""
     target = await visit.control.database.read(lambda tx: target_detail.of_guest(tx, visit.person, guest_id, visit.now))

@@ -1,12 +1,17 @@
-"""Patch status data for the guest search."""
+"""Data of patches and backups for the guest search."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from datetime import datetime
+from typing import Any
 
-from sqlalchemy import select
+from sqlalchemy import func, select
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import agents
+from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.protocol.operation import GOOD, Outcome
 
 
 def distributions(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str | None]:
@@ -15,3 +20,27 @@ def distributions(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str |
     chosen = upkeep.c.team_id.in_(teams) & (upkeep.c.agent_id.is_(None) | upkeep.c.agent_id.not_in(revoked))
     query = select(upkeep.c.scope, upkeep.c.target, upkeep.c.body["system"]["id"].as_string()).where(chosen)
     return {(scope, target): name for scope, target, name in tx.connection.execute(query).all()}
+
+
+def last_patches(tx: Tx, ids: Sequence[str]) -> dict[str, datetime]:
+    """Return when the last patch of each guest ended that installed its updates, or found none; by the guest's id."""
+    # Before a guest was created, another one may have had its VMID.
+    of_guest = (operations.c.vmid == guests.c.vmid) & (operations.c.created_at >= guests.c.created_at)
+    in_scope = (agents.c.id == operations.c.agent_id) & (
+        func.coalesce(agents.c.cluster_pk, agents.c.id) == guests.c.scope
+    )
+    query = (
+        select(guests.c.id, func.max(operations.c.finished_at))
+        .select_from(guests.join(operations, of_guest).join(agents, in_scope))
+        .where(operations.c.kind == "patch", operations.c.request["mode"].as_string() == "apply")
+        .where(operations.c.outcome.in_(sorted({*GOOD, Outcome.PARTIAL})))
+        .group_by(guests.c.id)
+    )
+    return {key: at for chunk in chunks(ids) for key, at in tx.connection.execute(query.where(guests.c.id.in_(chunk)))}
+
+
+def backups(tx: Tx, ids: Sequence[str]) -> dict[str, dict[str, Any]]:
+    """Return what was reported of the backups of each guest, by its id; empty if that is unknown."""
+    query = select(guests.c.id, guests.c.body["backup"])
+    rows = (row for chunk in chunks(ids) for row in tx.connection.execute(query.where(guests.c.id.in_(chunk))))
+    return {key: backup or {} for key, backup in rows}

@@ -60,24 +60,25 @@ add_routes(
 @router.post("/{order_id}/pause", responses=ACTION_RESPONSES)
 async def pause_maintenance(order_id: str, person: AsPerson, control: Control) -> Maintenance:
     """Start no further step; a running migration, patch or reboot finishes. Needs the role operator."""
-    return await _act(control, person, order_id, "pause")
+    return await act(control, person, order_id, "pause")
 
 
 @router.post("/{order_id}/resume", responses=ACTION_RESPONSES)
 async def resume_maintenance(order_id: str, person: AsPerson, control: Control) -> Maintenance:
     """Check the gates again and continue; a failed step is repeated. Needs the role operator."""
-    return await _act(control, person, order_id, "resume")
+    return await act(control, person, order_id, "resume")
 
 
 @router.post("/{order_id}/abort", responses=ACTION_RESPONSES)
 async def abort_maintenance(order_id: str, person: AsPerson, control: Control, force: Force = False) -> Maintenance:
     """Let a running patch or reboot finish, migrate all guests back, and end. Needs the role operator."""
-    return await _act(control, person, order_id, "abort", force=force)
+    return await act(control, person, order_id, "abort", force=force)
 
 
-async def _act(
+async def act(
     control: State, person: Person, key: str, action: MaintenanceAction, *, force: bool = False
 ) -> Maintenance:
+    """Pause, resume or abort a maintenance. Raises NotFound, Forbidden, Conflict."""
     changed = await control.database.write(
         lambda tx: maintenance_kind.act(tx, person, key, action, control.clock(), force=force)
     )

@@ -1,14 +1,17 @@
 """Orders of every kind: list, watch, cancel."""
 
-from typing import Any
+from dataclasses import dataclass
+from datetime import date, datetime, time, timedelta
+from typing import Annotated, Any
 
-from fastapi import Response
+from fastapi import Depends, Request, Response
 
 from nanny_ops.control.activity import order_history
-from nanny_ops.control.activity.store import State
-from nanny_ops.control.console import directory
+from nanny_ops.control.activity.store import Filter, State
+from nanny_ops.control.console import directory, terms
 from nanny_ops.control.console.download import csv_file
-from nanny_ops.control.console.page import AsVisit, make_router, parse
+from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
+from nanny_ops.control.console.view import zone_of
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.orders import order_service
@@ -16,6 +19,7 @@ from nanny_ops.control.orders.api import order as order_api
 from nanny_ops.control.orders.pages.output import read_progress
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import review as patch_review
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.reboot import RebootRequest
 
@@ -28,18 +32,74 @@ PAGES = {
     "maintenance": "maintenances",
 }
 PACKAGE_COLUMNS = ("name", "old_version", "version", "action", "security", "repository")
+COLUMNS = (
+    "id", "kind", "target", "name", "node", "status", "outcome", "packages", "reason", "ordered_by",
+    "created_at", "started_at", "finished_at", "parent_id",
+)  # fmt: skip
+#: Orders in one download.
+MAX_ROWS = 20_000
+#: Dates are moved into this range, since a browser sends the year 2 while 2026 is being typed.
+FIRST_DAY, LAST_DAY = date(1971, 1, 1), date(9000, 1, 1)
+
+
+@dataclass(frozen=True)
+class OrderQuery:
+    """The filter of the list; ``since`` and ``until`` are days of the browser's time zone, and both count."""
+
+    kind: str = ""
+    state: State = ""
+    scans: bool = False
+    since: date | None = None
+    until: date | None = None
+
+    def for_visit(self, visit: Visit) -> Filter:
+        """Return the filter for the store."""
+
+        def midnight(day: date | None, days: int = 0) -> datetime | None:
+            if day is None:
+                return None
+            day = min(max(day, FIRST_DAY), LAST_DAY) + timedelta(days)
+            return datetime.combine(day, time(), zone_of(visit.request))
+
+        span = {"since": midnight(self.since), "before": midnight(self.until, 1)}
+        return order_history.visible(visit.person, self.kind, state=self.state, scans=self.scans, **span)
+
+
+async def _read_query(request: Request) -> OrderQuery:
+    return parse(OrderQuery, {name: value for name, value in request.query_params.items() if value})
+
+
+Wanted = Annotated[OrderQuery, Depends(_read_query)]
 
 
 @router.get("/orders")
 @directory.page("Orders", "concepts#order", also="history")
-async def list_orders(
-    visit: AsVisit, paging: Paging, kind: str = "", state: State = "", scans: bool = False
-) -> Response:
+async def list_orders(visit: AsVisit, paging: Paging, query: Wanted) -> Response:
     """Show orders, newest first."""
-    wanted = order_history.visible(visit.person, kind, state=state, scans=scans)
+    wanted = query.for_visit(visit)
     found = await visit.control.database.read(lambda tx: order_history.page(tx, wanted, paging.limit, paging.offset))
-    chosen = {"kind": kind, "state": state, "scans": scans}
-    return visit.render("order_list.html", listed=paging.of(*found), kinds=list(order_history.KINDS), **chosen)
+    return visit.render("order_list.html", listed=paging.of(*found), kinds=list(order_history.KINDS), query=query)
+
+
+@router.get("/orders/list.csv")
+@directory.action("Export orders", "/console/orders", role="viewer", also="download csv history")
+async def download_orders(visit: AsVisit, query: Wanted) -> Response:
+    """Download all orders that match, newest first."""
+    wanted = query.for_visit(visit)
+
+    def read(tx: Tx) -> list[order_history.NamedOrder]:
+        if (total := order_history.page(tx, wanted, 1)[1]) > MAX_ROWS:
+            raise ValidationFailed(f"{total:,} orders match, and a file has at most {MAX_ROWS:,}; choose fewer days.")
+        return order_history.page(tx, wanted, MAX_ROWS)[0]
+
+    return csv_file("orders", COLUMNS, map(_row, await visit.control.database.read(read)))
+
+
+def _row(row: order_history.NamedOrder) -> tuple[object, ...]:
+    order = row.order
+    what = (order.id, terms.order_label(order), order.target, row.name, row.node)
+    result = (order.status, order.outcome, (order.result or {}).get("package_count"), order.reason)
+    return *what, *result, row.author, order.created_at, order.started_at, order.finished_at, order.parent_id
 
 
 @router.get("/orders/{order_id}")

@@ -1,9 +1,13 @@
 """Maintenances."""
 
 from datetime import datetime
+from typing import Any
 
+import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.maintenance.pages import stages
+from nanny_ops.protocol.maintenance import MaintenanceNode
 from tests.support.console_site import Reporter
 from tests.support.operator_client import submit
 
@@ -17,3 +21,39 @@ def test_a_paused_maintenance_needs_attention(console: TestClient, fleet: TestCl
     assert "Maintenance of pve1 is paused" in console.get("/console").text
     submit(console, path, f"{path}/resume")
     assert "is paused" not in console.get("/console").text
+
+
+def test_a_refused_form_keeps_its_input(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    Reporter(fleet).report(now, 1)
+    form, action = "/console/new-maintenance", "/console/maintenances"
+    assert "Tick at least one node" in submit(console, form, action).text
+    answer = submit(console, form, action, nodes="a1", parallel="99", allow_downtime="true")
+    assert (answer.status_code, answer.text.count(" checked>")) == (422, 2)
+    assert fleet.get("/api/maintenances").json()["total"] == 0
+
+
+def test_only_a_ready_plan_is_started(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    Reporter(fleet).report(now, 1)
+    plan = submit(console, "/console/new-maintenance", "/console/maintenances", nodes="a1", reboot="never").url.path
+    assert submit(console, plan, f"{plan}/start").status_code == 409
+    (found,) = fleet.get("/api/maintenances").json()["items"]
+    assert (found["request"]["policy"]["mode"], found["request"]["reboot"]) == ("dry-run", "never")
+
+
+@pytest.mark.parametrize(
+    ("fields", "state", "expected"),
+    [
+        ({"state": "pending"}, "running", ""),
+        ({"step": "confirm", "patched": True}, "running", "done,done,done,running,to come"),
+        ({"step": "evacuate"}, "halted", "done,halted,to come,to come,to come"),
+        ({"step": "restore"}, "aborting", "done,done,left out,left out,running"),
+        (
+            {"state": "failed", "step": "verify", "orders": {"evacuate": "x"}},
+            "failed",
+            "done,done,left out,left out,done",
+        ),
+    ],
+)
+def test_no_stage_is_done_that_was_not(fields: dict[str, Any], state: str, expected: str) -> None:
+    node = MaintenanceNode(name="pve1", agent_id="a1", **{"state": "running", **fields})
+    assert ",".join(stage.state for stage in stages(node, state)) == expected

@@ -1,7 +1,14 @@
 """Guests."""
 
+import csv
+import re
+from datetime import datetime, timedelta
+from functools import partial
+
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.protocol.clock import stamp
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as, submit
 
@@ -45,3 +52,42 @@ def test_updates_are_shown_and_filtered_alike(console: TestClient, fleet: TestCl
     for query in ("updates=security", "sort=updates&limit=1"):
         page = console.get(f"/console/guests?{query}").text
         assert ("1 security" in page, "web2" in page) == (True, False)
+
+
+def test_the_list_shows_the_last_patch_and_backup(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    def last_cells() -> dict[str, list[str]]:
+        return {row[1]: row[-2:] for row in csv.reader(console.get("/console/guests/list.csv").text.splitlines())}
+
+    backup = {"backup": {"found": True, "last_at": int(now.timestamp()) - 7200}}
+    for key, body in (("guest-100", backup), ("guest-101", {"backup": {"found": False}})):
+        fleet.app.state.control.database.write_now(partial(inventory_store.mark_guests, ids=[key], body=body))
+    Reporter(fleet).finish(place_patch(fleet), "zlib")
+    Reporter(fleet).finish(place_patch(fleet, "apply"), success=False, outcome="script_failed")
+    assert last_cells()["web1"] == ["", stamp(now - timedelta(hours=2))], "neither a dry run nor a failure counts"
+    Reporter(fleet).finish(place_patch(fleet, "apply"), "zlib")
+    assert (last_cells()["web1"][0], last_cells()["web2"]) == (stamp(now), ["", ""])
+    rows = dict(re.findall(r'<tr id="guest-(\d+)">(.*?)</tr>', console.get("/console/guests").text, re.DOTALL))
+    assert ("2 h ago" in rows["100"], ">none<" in rows["101"], ">none<" in rows["102"]) == (True, True, False)
+
+
+def test_groups_keep_the_order_within_and_count_beyond_the_page(console: TestClient) -> None:
+    page = console.get("/console/guests?group=node&sort=name&limit=5").text
+    found = re.findall(r'>(pve\d)</a>|(\d guests)</span>|title="[\w ]+ \d+">(\w+)</a>', page)
+    assert ["".join(groups) for groups in found] == [
+        "pve1",
+        "4 guests",
+        "base",
+        "db1",
+        "vm1",
+        "web1",
+        "pve2",
+        "3 guests",
+        "alp",
+    ]
+
+
+def test_a_guest_links_to_proxmox_ve(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    assert "Open in Proxmox VE" not in console.get("/console/guests/guest-100").text, "the address is unknown"
+    Reporter(fleet).report(now, 1)
+    page = console.get(console.get("/console/search.json?q=1000").json()[0]["url"]).text
+    assert 'href="https://192.0.2.1:8006/#v1:0:=lxc%2F1000"' in page

@@ -1,11 +1,16 @@
 """Orders."""
 
+import csv
 import re
+from datetime import datetime
+from zoneinfo import ZoneInfo
 
+import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.orders.pages import order as order_pages
 from tests.support.console_site import Reporter
-from tests.support.operator_client import place_patch, submit
+from tests.support.operator_client import place_patch, sign_in_as, submit
 
 
 def test_a_form_that_is_sent_twice_places_one_order(console: TestClient, fleet: TestClient) -> None:
@@ -29,3 +34,29 @@ def test_a_reboot_is_described_in_words(console: TestClient) -> None:
     page = submit(console, "/console/guests/guest-100", "/console/reboots", agent_id="a1", vmid="lxc-100").text
     assert "<dt>Target</dt><dd>Container 100</dd>" in page
     assert "<dt>Timeout</dt><dd>5 min</dd>" in page
+
+
+def test_days_are_those_of_the_browser_and_both_count(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    order, zones = place_patch(fleet), ("Pacific/Kiritimati", "Pacific/Pago_Pago")
+    days = [now.astimezone(ZoneInfo(zone)).date() for zone in zones]  # 25 hours apart, so never the same
+    for zone, own, other in zip(zones, days, days[::-1], strict=True):
+        console.cookies.set("nanny_zone", zone)
+        for path in ("orders", "orders/list.csv"):
+            assert order in console.get(f"/console/{path}?since={own}&until={own}").text
+            assert order not in console.get(f"/console/{path}?since={other}&until={other}").text
+    assert order in console.get("/console/orders?since=0001-01-01&until=9999-12-31&kind=").text
+    assert "first day is after the last" in console.get("/console/orders?since=2026-02-01&until=2026-01-01").text
+    assert console.get("/console/orders?since=yesterday").status_code == 422
+
+
+def test_the_export_keeps_text_as_text_and_is_never_cut(
+    console: TestClient, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Reporter(fleet).finish(place_patch(fleet, "apply"), success=False, outcome="script_failed", reason='=1+1,"x"')
+    (row,) = csv.DictReader(console.get("/console/orders/list.csv").text.lstrip("\ufeff").splitlines())
+    assert (row["kind"], row["name"], row["outcome"]) == ("Patch", "web1", "script_failed")
+    assert (row["reason"], row["ordered_by"]) == ('\'=1+1,"x"', "op@example.com")
+    assert "web1" not in sign_in_as(fleet, "operator", "other").get("/console/orders/list.csv").text
+    place_patch(fleet)
+    monkeypatch.setattr(order_pages, "MAX_ROWS", 1)
+    assert "choose fewer days" in console.get("/console/orders/list.csv").text
