@@ -12,9 +12,11 @@ from nanny_ops.client.call import PAGE, Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
+    from nanny_ops.protocol import installed as wire_installed
     from nanny_ops.protocol import overview as wire
 else:
     wire = LazyModule("nanny_ops.protocol.overview")
+    wire_installed = LazyModule("nanny_ops.protocol.installed")
 
 InventoryNoun = Literal["clusters", "nodes", "guests", "storages", "tasks"]
 
@@ -31,6 +33,24 @@ class FleetCalls(Calls):
     def upkeep(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
         """List the patch status of hosts and guests; filters are state, support, security and restart."""
         return list(self._every("/api/upkeep", filters, limit))
+
+    def installed_packages(self, name: str, limit: int = PAGE, version: str = "") -> wire_installed.InstalledSearch:
+        """Find where a package is installed, by its name, its source or a pattern. Raises ValidationFailed."""
+        items: list[Any] = []
+        while True:
+            query = {
+                "name": name,
+                "version": version,
+                "offset": str(len(items)),
+                "limit": str(min(PAGE, limit - len(items))),
+            }
+            answer = self._send("GET", "/api/packages/installed", query=query, repeatable=True)
+            page = self._fields(answer, "items", "total")
+            items += page["items"]
+            if not page["items"] or len(items) >= min(limit, page["total"]):
+                return self._record(
+                    wire_installed.InstalledSearch, page | {"items": items, "limit": limit, "offset": 0}
+                )
 
     def inventory(self, noun: InventoryNoun, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
         """List what agents have reported of Proxmox VE; filters as in the API, empty ones are ignored."""

@@ -15,11 +15,13 @@ POLICY: dict[str, Any] = {
     "protect": "prefer-snapshot",
     "backup_storage": ANY_STORAGE,
     "probes": [{"kind": "services"}],
+    "restart_services": True,
 }
 #: Further fields of ``RolloutTerms``. The last ring has an error budget, since a halt also stops all later nights:
 #: one guest that is rolled back should not leave the others without their updates.
 ROLLOUT: dict[str, Any] = {
     "reboot": "if-required",
+    "versions": "tested",
     "rings": [
         {"name": "canary", "canary": True},
         {"name": "rest", "max_failures": 1, "max_failure_percent": 20},
@@ -50,4 +52,6 @@ def terms(given: Mapping[str, Any]) -> dict[str, Any]:
         del found["reboot"]
     if "rings" not in given and (offline or maintenance):
         del found["rings"]
+    if "versions" not in given and (offline or maintenance):
+        del found["versions"]
     return found if "select" in given else {"all": True} | found

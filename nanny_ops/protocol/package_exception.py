@@ -7,6 +7,9 @@ from annotated_types import MaxLen, MinLen
 
 from nanny_ops.protocol.patch_order import HoldScope
 
+#: Days of a proposed hold. It holds the package and not one version, so it must end before the next fix is long due.
+PROPOSED_DAYS = 7
+
 
 @dataclass(frozen=True, kw_only=True)
 class ExceptionRequest:
@@ -61,3 +64,20 @@ class PackageException:
     unreached: list[UnaffectedOrder] = field(default_factory=list)
     #: After it was added: a warning if it matches no known package; else empty.
     hint: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ProposedHold:
+    """A version that was rolled back on one guest and is pending on others; nothing is held until somebody adds it."""
+
+    package: str
+    version: str
+    #: The name of the guest, and the patch that was rolled back; any of its packages may have been the cause.
+    rolled_back_on: str
+    order_id: str
+    team_id: str
+    #: The number of other hosts and guests on which the version is pending.
+    waiting: int
+    #: A reason for the hold, and the command that adds it.
+    reason: str
+    command: str

@@ -37,6 +37,8 @@ class RemainingPackage:
     security: bool | None = None
 
 
+#: The reasons for which a limit of versions leaves a package.
+LEFT_BY_LIMIT = ("tested_gone", "untested", "newer_than_tested", "too_new")
 #: Why an order that restarts services has left one, in words.
 WHY_NOT_RESTARTED = {
     "protected": "never restarted by an order",
@@ -186,6 +188,10 @@ class PatchReport:
     removed: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: Further notes, such as warnings of the script.
     notes: Annotated[list[Sentence], MaxLen(MAX_STEPS)] = field(default_factory=list)
+
+    def to_restart(self) -> list[str]:
+        """Return the services that still use replaced files, each with the reason why this job has left it."""
+        return [service.describe() for service in self.stale if service.name != "init"] or self.services
 
 
 #: Types of the entries in a report's lists, and of its other fields.

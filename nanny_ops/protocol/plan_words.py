@@ -16,7 +16,7 @@ _LEFT_OUT = {"excluded": "Excluded.", "stopped": "Not running."}
 def describe(plan: RolloutPlan) -> list[str]:
     """Return what a plan does, as short paragraphs in the order in which it happens."""
     targets = [target for ring in plan.rings for target in ring.targets]
-    lines = [_ring(plan, ring) for ring in plan.rings]
+    lines = [_ring(plan, ring) for ring in plan.rings if ring.targets]
     if plan.request.policy.mode == "apply":
         lines += [*_protection(plan.request, targets), *_steps(plan.request, targets)]
     else:
@@ -44,6 +44,8 @@ def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
     how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
     parts = [f"{done}{place}{how}: {join(map(_with_updates, ring.targets))}.", why]
+    if plan.request.versions == "tested" and done == "Patched" and ring is not plan.rings[0]:
+        parts.append(f"{'It gets' if size == 1 else 'They get'} the versions that the canary got.")
     if ring.error_budget and ring.error_budget < size:
         parts.append(f"The work halts if more than {counted(ring.error_budget, 'of them fails', 'of them fail')}.")
     elif not ring.error_budget and (size > 1 or not is_last):
@@ -76,6 +78,12 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
     policy, snapshots = terms.policy, any(target.protection == "snapshot" for target in targets)
     if policy.security_only:
         yield "Only security updates are installed."
+    if terms.min_age_hours:
+        age = duration.write(terms.min_age_hours * 3600)
+        yield f"A version is installed {age} after a check first saw it, unless it closes an exploited hole."
+    if policy.restart_services:
+        but = f", except {join(policy.restart_except)}" * bool(policy.restart_except)
+        yield f"Services that still use replaced files are restarted where that is safe{but}."
     if policy.probes or any(hook.stage == "post" for hook in policy.hooks):
         only_services = not policy.hooks and all(probe.kind == "services" for probe in policy.probes)
         failure = "a service or port that ran before the patch is gone" if only_services else "a health check fails"

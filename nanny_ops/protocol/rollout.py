@@ -7,9 +7,11 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
+from nanny_ops.protocol.patch_order import UntestedRule
 from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT
 
 RebootRule = Literal["never", "if-required", "always"]
+Versions = Literal["newest", "tested"]
 RolloutState = Literal[
     "awaiting_approval",
     "waiting",
@@ -75,6 +77,13 @@ class RolloutTerms:
     #: How long a target may wait for its agent, its service or quorum before it counts as missed.
     wait_seconds: Annotated[int, Ge(1), Le(86_400)] = 900
     reboot_timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = 900
+    #: With ``tested``, later rings install the versions that the first ring has, for each release and architecture.
+    versions: Versions = "newest"
+    #: The rules for a tested version that is not offered any more, and for a package that no canary has.
+    if_gone: UntestedRule = "skip"
+    if_untested: UntestedRule = "install"
+    #: Hours since a check first saw a version until it is installed; fixes of exploited holes do not wait.
+    min_age_hours: Annotated[int, Ge(0), Le(90 * 24)] = 0
 
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
@@ -82,7 +91,9 @@ class RolloutTerms:
         for name, value in asdict(self.policy).items():
             if value != usual[name]:
                 parts.append(name.replace("_", " ") + ("" if value is True else f" {_describe(value)}"))
-        return parts
+        if self.versions == "tested":
+            parts.append(f"tested versions (if gone {self.if_gone}, if untested {self.if_untested})")
+        return parts + [f"minimum age {self.min_age_hours} h"] * bool(self.min_age_hours)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -29,7 +29,10 @@ class UpkeepRow:
     left: int | None
     restart_required: bool | None
     restart_why: list[str] = field(default_factory=list)
+    #: Services that still use replaced files; on a node ``qemu:<vmid>`` is the process of a virtual machine.
     services: list[str] = field(default_factory=list)
+    #: Whether it is a virtual machine whose QEMU process uses files that were replaced on its node.
+    old_qemu: bool = False
     system: str = ""
     support: Support = "unknown"
     #: The last day of support, if known.

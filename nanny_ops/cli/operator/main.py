@@ -37,6 +37,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     },
     "Patching": {
         "updates": ("nanny_ops.cli.operator.fleet.updates", "Pending updates and restarts."),
+        "package": ("nanny_ops.cli.operator.fleet.package", "Find where a package is installed."),
         "patch": ("nanny_ops.cli.operator.patching.patch", "Patch hosts and guests."),
         "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
         "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),

@@ -11,14 +11,23 @@ from nanny_ops.control.fleet.history import ROLLED_DAYS
 from nanny_ops.control.fleet.inventory import RAW_DAYS, TASK_DAYS
 from nanny_ops.control.fleet.rollup import day_number
 from nanny_ops.control.fleet.snapshot import KEPT_DAYS
-from nanny_ops.control.fleet.store import inventory_store, snapshot_store, storage_store, task_store, usage_store
+from nanny_ops.control.fleet.store import (
+    inventory_store,
+    package_set_store,
+    snapshot_store,
+    storage_store,
+    task_store,
+    usage_store,
+)
 from nanny_ops.control.investigations.store import drop_transcripts
 from nanny_ops.control.llm import store as llm_store
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.orders.store import retention_store
 from nanny_ops.control.orders.store.output_store import Outputs
+from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.playbooks.play_report import MAX_ROWS
 from nanny_ops.control.playbooks.store import play_report_store
+from nanny_ops.control.rollouts.store import tested_store
 from nanny_ops.control.schedules.store import schedule_run_store
 from nanny_ops.control.settings import Settings
 
@@ -34,6 +43,8 @@ NOTIFICATION_DAYS = 30
 SCHEDULE_RUN_DAYS = 400
 #: Days that a cluster or standalone node is kept after its last trusted agent has left.
 ABANDONED_DAYS = 30
+#: Days that it is kept when a version was first offered, and hours that a set of packages outlives its last report.
+OFFERED_DAYS, UNUSED_SET_HOURS = 730, 24
 
 
 def delete_outputs(tx: Tx, outputs: Outputs, settings: Settings, now: datetime) -> int:
@@ -91,6 +102,8 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     snapshot_store.delete_old(tx, now - timedelta(days=KEPT_DAYS))
     storage_store.delete_old(tx, now - timedelta(days=STORAGE_DAYS))
     inventory_store.delete_abandoned(tx, now - timedelta(days=ABANDONED_DAYS))
+    offered_store.delete_old(tx, now - timedelta(days=OFFERED_DAYS))
+    unused = package_set_store.delete_unused(tx, now - timedelta(hours=UNUSED_SET_HOURS), tested_store.set_ids(tx))
     enrollment_store.delete_expired_codes(tx, now - timedelta(hours=DEVICE_CODE_HOURS))
     user_store.delete_expired_tokens(tx, now)
-    return max(dropped) >= DELETE_BATCH
+    return max(dropped) >= DELETE_BATCH or unused >= package_set_store.CHUNK

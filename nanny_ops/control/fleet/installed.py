@@ -4,9 +4,9 @@ A target without it is unknown: it was never checked, or by an older agent, or w
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, TypeVar
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import package_set_store
@@ -20,6 +20,7 @@ from nanny_ops.protocol.patch_report import PatchReport, System
 KEY, NO_DIGEST = "installed", "none"
 #: The packages that are kept of each stale service.
 MAX_STALE_PACKAGES = 100
+T = TypeVar("T", InstalledReport, System)
 
 
 @dataclass(frozen=True)
@@ -74,9 +75,10 @@ def known_digest(kept: Upkeep | None) -> str:
 
 def after_order(tx: Tx, kept: Upkeep, report: PatchReport, order_id: str, now: datetime) -> dict[str, Any] | None:
     """Store the set of a report, and return what the patch status keeps of it; None if the list is incomplete."""
-    found, system, before = report.installed, report.system or System(), kept.body.get(KEY) or {}
-    if found is None:
+    if report.installed is None:
         return None
+    found, before = _plain(report.installed), kept.body.get(KEY) or {}
+    system = _plain(report.system or System())
     if not found.rows:
         set_id = before.get("set_id") if found.digest == before.get("digest") else None
     elif packages := _packages(found):
@@ -86,7 +88,7 @@ def after_order(tx: Tx, kept: Upkeep, report: PatchReport, order_id: str, now: d
     if set_id is None:
         return None
     since = before if set_id == before.get("set_id") else {"changed_at": stamp(now), "order_id": order_id}
-    stale = {service.name: service.packages[:MAX_STALE_PACKAGES] for service in report.stale}
+    stale = {plain(item.name): [plain(name) for name in item.packages[:MAX_STALE_PACKAGES]] for item in report.stale}
     return {
         **since,
         **{name: getattr(found, name) for name in ("digest", "architecture", "kernel", "kernel_build", "in_container")},
@@ -95,6 +97,12 @@ def after_order(tx: Tx, kept: Upkeep, report: PatchReport, order_id: str, now: d
         "system": f"{system.id} {system.version}".strip(),
         "stale": stale if found.processes_read else None,
     }
+
+
+def _plain(record: T) -> T:
+    """Return a record whose texts a database and a terminal can take."""
+    texts: dict[str, Any] = {name: plain(value) for name, value in vars(record).items() if isinstance(value, str)}
+    return replace(record, **texts)
 
 
 def _packages(found: InstalledReport) -> list[InstalledPackage]:

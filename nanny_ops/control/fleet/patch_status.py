@@ -15,6 +15,7 @@ from nanny_ops.control.agents.store import agent_store, reporting_agents_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
+from nanny_ops.control.fleet import old_qemu
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
@@ -59,6 +60,7 @@ class _Lookup:
     instant: datetime
     #: The version of Proxmox VE, by the ``target`` of the hosts that are nodes.
     proxmox: Mapping[str, str]
+    tx: Tx
     #: The support status of each distinct system, computed once.
     _ends: dict[System | None, EndOfLife] = field(default_factory=dict)
 
@@ -78,6 +80,12 @@ class Assessment(NamedTuple):
     why: str
     #: The version of Proxmox VE if the target is a node.
     proxmox: str | None = None
+    old_qemu: bool = False
+
+    @property
+    def needs_restart(self) -> bool:
+        """Return whether old code runs: until a reboot, a restart of services, or a new QEMU process."""
+        return bool(self.kept.body.get("reboot_required") or self.kept.body.get("services") or self.old_qemu)
 
     @property
     def system(self) -> System | None:
@@ -196,7 +204,7 @@ def _known(
     silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
     versions = selection_store.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
     proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
-    return _Lookup(kept, pending, scanners, silent, now, now, proxmox)
+    return _Lookup(kept, pending, scanners, silent, now, now, proxmox, tx)
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
@@ -230,7 +238,7 @@ def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessmen
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
         caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
         state, reason = "unknown", f"{caveat} {reason}".strip()
-    return Assessment(kept, waits, state, reason, known.proxmox.get(key[1]))
+    return Assessment(kept, waits, state, reason, known.proxmox.get(key[1]), old_qemu.runs(known.tx, kept))
 
 
 def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: Mapping[str, str]) -> UpkeepRow:
@@ -252,7 +260,8 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         security=found.security,
         left=kept.body.get("left"),
         restart_required=kept.body.get("reboot_required"),
-        restart_why=kept.body.get("reboot_why", []),
+        restart_why=[*kept.body.get("reboot_why", []), *[old_qemu.WHY] * found.old_qemu],
+        old_qemu=found.old_qemu,
         services=kept.body.get("services", []),
         system="" if system is None else system.name or f"{system.id} {system.version}".strip(),
         support=support.state,
@@ -279,7 +288,7 @@ def _matches(found: Assessment, wanted: TargetFilter, known: _Lookup) -> bool:
         wanted.state in ("", found.state)
         and (not wanted.support or wanted.support == known.support(found.system).state)
         and wanted.security in (None, bool(found.security))
-        and wanted.restart in (None, bool(found.kept.body.get("reboot_required")))
+        and wanted.restart in (None, found.needs_restart)
     )
 
 

@@ -20,15 +20,22 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate, read_ahead
 from nanny_ops.control.fleet.store import proxmox_store, storage_store
-from nanny_ops.control.patching import backup_storage, forecast_protection, package_pattern
+from nanny_ops.control.patching import (
+    backup_storage,
+    forecast_protection,
+    hold_proposal,
+    package_pattern,
+    script_support,
+)
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield, token_gap
 from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol import times
-from nanny_ops.protocol.feature import BACKUP_FALLBACK
+from nanny_ops.protocol.feature import BACKUP_FALLBACK, RESTART_SERVICES
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.policy import JobToken, PolicyReport
 
@@ -77,6 +84,7 @@ class Forecast:
         self._drafts: dict[object, tuple[str, str]] = {}
         self._storages: dict[str, dict[str, dict[str, storage_store.Storage]]] = {}
         self._misspelt = _misspelt(tx, team_id, work.terms)
+        self._rolled_back = hold_proposal.warnings(tx, team_id, work.terms, now)
         read_ahead(tx, team_id, machines)
 
     def warnings(self, *, refusals: bool = False) -> list[str]:
@@ -110,7 +118,25 @@ class Forecast:
         ]
         if of_node or shield.by_token:
             self._ask_again(agent)
-        return Outlook(shield.kind, shield.gap, [*of_node, *shield.remarks, *self._misspelt], shield.own_gap)
+        return Outlook(
+            shield.kind,
+            shield.gap,
+            [*of_node, *shield.remarks, *self._of_updates(machine, agent), *self._misspelt],
+            shield.own_gap,
+        )
+
+    def lacking(self, machine: Candidate, feature: str) -> str:
+        """Return the agent or script of a target that lacks a further option of scripts; empty if neither does."""
+        script_id = self._draft(machine)[0]
+        if machine.agent is None or not script_id:
+            return ""
+        return script_support.obstacle(machine.agent, scripts.named(self._tx, script_id, [self._team_id]), feature)
+
+    def _of_updates(self, machine: Candidate, agent: Agent) -> Iterator[str]:
+        terms = self._work.terms
+        if terms.restart_services and terms.mode == "apply" and (lacking := self.lacking(machine, RESTART_SERVICES)):
+            yield f"{lacking} cannot restart services, so they may keep running old code."
+        yield from self._rolled_back.get((agent.id, machine.target), ())
 
     def _shield(self, machine: Candidate, agent: Agent, token: JobToken) -> Shield:
         terms, summary = self._work.terms, machine.guest
@@ -156,8 +182,8 @@ class Forecast:
             yield f"{where} does not set offline_windows, so it is patched only while the control plane is reached."
         offline = rules.signatures == "offline"
         if (offline or rules.threshold > 1) and (script_id := self._draft(machine)[0]):
-            scripts = [script_id, *(hook.script_id for hook in self._work.terms.hooks)]
-            for key in (key for key in scripts if self._signers(key, offline=offline) < rules.threshold):
+            needing = [script_id, *(hook.script_id for hook in self._work.terms.hooks)]
+            for key in (key for key in needing if self._signers(key, offline=offline) < rules.threshold):
                 needed = f"{rules.threshold} {'offline ' * offline}signature{'s' * (rules.threshold > 1)}"
                 yield f"{where} requires {needed}, which the script {key} lacks. {forecast_protection.NOT_PATCHED}"
 

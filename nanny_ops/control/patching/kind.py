@@ -16,14 +16,22 @@ from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.fleet import guest_system, patch_status
-from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.fleet import guest_system, installed, patch_status
+from nanny_ops.control.fleet.store import patch_status_store, snapshot_store
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, waiting_for
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import backup_storage, hold, options, package_pattern, preview, status_update
+from nanny_ops.control.patching import (
+    backup_storage,
+    hold,
+    options,
+    package_pattern,
+    preview,
+    script_support,
+    status_update,
+)
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -36,6 +44,7 @@ from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.careful import ANY_STORAGE
 from nanny_ops.protocol.clock import stamp, stamp_optional
+from nanny_ops.protocol.feature import INVENTORY, RESTART_SERVICES
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,
@@ -76,6 +85,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
         held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
+        key = (agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
         if request.backup_storage == ANY_STORAGE:
@@ -85,9 +95,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         )
         if request.as_shown:
             spec["as_shown"] = request.as_shown
+        script = _choose_script(tx, agent, target, request.script_id)
+        spec = _for_script(tx, spec, agent, script, key)
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(spec)
-        script = _choose_script(tx, agent, target, request.script_id)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
         policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
         return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
@@ -104,6 +115,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             vmid=str(order.vmid or ""),
             target=order.target,
             dry_run_probes=spec.dry_run_probes,
+            known_inventory=spec.known_inventory,
+            fixes=spec.fixes,
+            limit=spec.limit,
             **spec.shown(),
             expires_at=stamp(order.expires_at),
             created_at=stamp(order.created_at),
@@ -269,6 +283,15 @@ def _without(spec: dict[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
             until = f" until {item.expires_at}" if item.expires_at else ""
             raise Conflict(f"'{name}' is held back{until}: {item.reason}", package=name)
     return hold.with_holds(spec, held)
+
+
+def _for_script(tx: Tx, spec: dict[str, Any], agent: Agent, script: Script, place: tuple[str, str]) -> dict[str, Any]:
+    """Return a spec with the further options that its agent and script have; the forecast warns of the others."""
+    if spec.get("restart_services") and script_support.obstacle(agent, script, RESTART_SERVICES):
+        spec = {name: value for name, value in spec.items() if not name.startswith("restart_")}
+    if not script_support.obstacle(agent, script, INVENTORY):
+        spec["known_inventory"] = installed.known_digest(patch_status_store.find(tx, *place))
+    return spec
 
 
 def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Script:

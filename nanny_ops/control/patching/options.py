@@ -37,6 +37,7 @@ PLAIN = asdict(PatchOptions())
 #: Valid names of a systemd unit and of a Proxmox VE storage.
 UNIT = re.compile(r"[A-Za-z0-9:_.@\\-]+")
 STORAGE = re.compile(r"[A-Za-z][A-Za-z0-9._-]*")
+SERVICE = re.compile(r"[A-Za-z0-9:_.@*?-]+")
 #: The required field of each kind of probe.
 NEEDS = {"unit": ("unit",), "tcp": ("port",), "http": ("url", "port"), "command": ("argv",), "load": ("most",)}
 
@@ -49,6 +50,11 @@ def check(tx: Tx, options: PatchOptions, target: str, team_id: str) -> None:
         )
     if options.backup_storage not in {"", ANY_STORAGE} and not STORAGE.fullmatch(options.backup_storage):
         raise ValidationFailed("backup_storage: is not the name of a storage.", field="backup_storage")
+    if wrong := [name for name in options.restart_except if not SERVICE.fullmatch(name)]:
+        message = f"{wrong[0][:64]!r} is neither the name of a service nor a pattern such as 'postgresql*'"
+        raise ValidationFailed(f"restart_except: {message}.", field="restart_except")
+    if options.restart_except and not options.restart_services:
+        raise ValidationFailed("restart_except: has no effect without restart_services.", field="restart_except")
     for place, hook in enumerate(options.hooks):
         if hook.script_url:
             raise ValidationFailed(f"hooks.{place}: name the script by script_id only.", field="hooks")

@@ -36,6 +36,10 @@ REASONS = {
     "security_unknown": "not known to be a security update",
     "not_fetched": "download failed",
     "failed": "installation failed",
+    "untested": "no canary has the package",
+    "tested_gone": "the tested version has gone",
+    "newer_than_tested": "newer than the canary's version",
+    "too_new": "below the minimum age",
 }
 #: Packages that a sentence names.
 MAX_NAMED = 5

@@ -19,7 +19,7 @@ from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store import lease_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import kernel
+from nanny_ops.control.patching import kernel, status_update
 from nanny_ops.control.patching.spec import RebootProof, RebootSpec
 from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -133,7 +133,9 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         return Outcome.UNKNOWN, UNREPORTED if order.claim else UNCONFIRMED_REBOOT
 
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
-        """Ask for an inventory after the reboot of a guest; else it would lag for minutes."""
+        """Update the patch status; ask for an inventory after the reboot of a guest, which would else lag."""
+        if order.outcome == Outcome.OK:
+            status_update.after_reboot(tx, order)
         if order.vmid and order.started_at:
             query_service.ask(tx, [order.agent_id], "proxmox", now)
 

@@ -8,7 +8,10 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
 from nanny_ops.protocol.restart import RestartRequest, unit_problem
 
@@ -33,6 +36,12 @@ class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
         policies.require_allowed(tx, agent, self.name, target.vmid, now)
         spec = {"unit": request.unit, "timeout_seconds": request.timeout_seconds}
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
+
+    def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Take the service off those that wait for a restart."""
+        del now
+        if order.outcome == Outcome.OK:
+            status_update.after_restart(tx, order, order.request["unit"])
 
 
 KIND = RestartKind()

@@ -14,7 +14,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package, snapshot_update, status_update, unprotected
+from nanny_ops.control.patching import offered, package, snapshot_update, status_update, unprotected
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -170,20 +170,23 @@ def ingest(
     kept = _kept(order, metadata, receipt)
     if cause := _cleaned(unprotected.cause_in(order, metadata, outcome)):
         kept["unprotected"], reason = cause, f"{reason} {unprotected.WORDS}: {cause}".strip()
+    changes = [_plain(change) for change in metadata.package_list]
+    found = status_update.remember_installed(tx, order, metadata.report, now)
+    found = offered.remember(tx, order, changes, found, now)
+    reason = f"{reason} {offered.describe_limit(order, found)}".strip()
     ended = _end(tx, order, to, metadata, now, result=kept, outcome=outcome.value, reason=reason, silent_at=None)
     _release_target(tx, ended, metadata, now)
-    changes = [_plain(change) for change in metadata.package_list]
     patch_store.add_changes(tx, ended, changes)
     report = None
-    if metadata.report is not None:
-        body = _clean_report(metadata.report, order)
+    if found is not None:
+        body = _clean_report(found, order)
         patch_store.add_report(tx, ended, body)
         report = restored(body)
     package.remember(tx, ended, changes if listed else None, now, report)
     snapshot_update.remember(tx, ended, metadata.report, now)
     has_looked = to is Status.COMPLETED or outcome is Outcome.PARTIAL
     is_complete = has_looked and listed and package.covers_all_packages(ended)
-    status_update.remember(tx, ended, metadata.report, now, is_complete=is_complete)
+    status_update.remember(tx, ended, report, now, is_complete=is_complete)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
 

@@ -22,6 +22,7 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.status_update import CHECK_DUE
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import EPOCH, stamp
 from nanny_ops.protocol.feature import JOIN, QEMU
@@ -80,6 +81,8 @@ def place(tx: Tx, due: Iterable[Target], now: datetime) -> list[StoredOrder]:
 def due_at(target: Target, kept: Upkeep | None, interval: timedelta) -> datetime:
     """Return when a target's scan is due; each target has its own offset, which spreads the load."""
     tried = EPOCH if kept is None else max(kept.looked_at or EPOCH, kept.tried_at or EPOCH)
+    if kept is not None and kept.body.get(CHECK_DUE):
+        return tried
     share = int.from_bytes(hashlib.sha256(f"{target.scope} {target.key}".encode()).digest()[:4]) / 2**32
     if tried == EPOCH:
         return target.agent.created_at + (timedelta() if JOIN in target.agent.features else FIRST + SPREAD * share)
@@ -121,6 +124,7 @@ def _place(tx: Tx, target: Target, now: datetime) -> list[StoredOrder]:
     team_id = target.agent.team_id
     kept = patch_status_store.find(tx, target.scope, target.key)
     row = kept or Upkeep(scope=target.scope, target=target.key, team_id=team_id)
+    row = replace(row, body={name: value for name, value in row.body.items() if name != CHECK_DUE})
     person = Person(SCAN_AUTHOR, SCAN_AUTHOR, SCAN_AUTHOR, is_admin=False, roles={team_id: "operator"})
     request = PatchRequest(
         agent_id=target.agent.id,

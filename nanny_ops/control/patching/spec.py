@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
-from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions
+from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions, VersionLimit
 
 #: Fields that are stored for every order; its options are stored only if they differ from their defaults.
 ALWAYS_STORED = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
@@ -26,6 +26,15 @@ class PatchSpec(PatchOptions):
     dry_run_probes: bool = False
     #: Whether it waits for the rest of its batch, since the control plane runs in its guest.
     last: bool = False
+    #: The CVEs that have chosen its packages.
+    cves: list[str] = field(default_factory=list)
+    #: As in ``PatchRecord``.
+    known_inventory: str = ""
+    fixes: list[str] = field(default_factory=list)
+    limit: VersionLimit | None = None
+    #: What its rollout has made the limit of.
+    follows_canary: bool = False
+    min_age_hours: int = 0
 
     @property
     def excluded(self) -> list[str]:

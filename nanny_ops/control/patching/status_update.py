@@ -7,6 +7,7 @@ from typing import Any
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet import installed, old_qemu
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -16,6 +17,8 @@ from nanny_ops.protocol.patch_report import PatchReport
 
 #: Keys of a report that are stored.
 RESTART_FIELDS = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest")
+#: The key that makes a check due at once, until one has been tried.
+CHECK_DUE = "check_due"
 #: The maximum length of each list among them.
 MAX_ITEMS = 100
 
@@ -27,6 +30,9 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     problem = "" if succeeded else f"{order.outcome}: {order.reason}"[:1000]
     left = package.describe_left(tx, order.agent_id, order.target)
     body = {**before.body, **_report_fields(report), "not_installed": left}
+    body.pop(CHECK_DUE, None)
+    if report is not None and order.target == "host" and report.reboot_required is not None:
+        body |= old_qemu.mark(tx, before, report.services, now)
     after = replace(before, tried_at=now, trouble=problem, body=body)
     if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
         after = replace(after, trouble=before.trouble)
@@ -34,6 +40,49 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         after = replace(after, looked_at=now, operation_id=order.id, agent_id=order.agent_id)
     patch_status_store.put(tx, after)
     _emit_restart(tx, order, before, after, now)
+
+
+def remember_installed(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> PatchReport | None:
+    """Store the packages that an order has found on its target, and return its report without their list.
+
+    After a rollback the target has its earlier packages again. They are unknown after a change that reports none.
+    """
+    before = _before(tx, order)
+    found = before.body.get(installed.KEY)
+    if report is not None and report.rolled_back:
+        found = found and found | {"stale": {}}
+    elif report is not None and report.installed is not None:
+        found = installed.after_order(tx, before, report, order.id, now)
+    elif order.spec.mode == "apply" and (report is None or report.system is not None):  # its script has begun
+        found = None
+    if found != before.body.get(installed.KEY):
+        patch_status_store.put(tx, replace(before, body={**before.body, installed.KEY: found}))
+    if report is None or report.installed is None:
+        return report
+    return replace(report, installed=replace(report.installed, rows=[]))
+
+
+def after_reboot(tx: Tx, order: StoredOrder) -> None:
+    """Record that a target runs its new code; a check follows, since only that tells which kernel has started."""
+    kept = patch_status_store.find(tx, *place(tx, order))
+    if kept is None:
+        return
+    body = {**kept.body, "services": [], old_qemu.KEY: None}
+    if found := kept.body.get(installed.KEY):
+        kernel = {} if found.get("in_container") else {"kernel": "", "kernel_build": ""}
+        body |= {installed.KEY: found | kernel | {"stale": {}}, CHECK_DUE: True}
+    patch_status_store.put(tx, replace(kept, body=body))
+
+
+def after_restart(tx: Tx, order: StoredOrder, unit: str) -> None:
+    """Record that a service runs its new code."""
+    kept, names = patch_status_store.find(tx, *place(tx, order)), {unit, f"{unit}.service"}
+    if kept is None or names.isdisjoint(kept.body.get("services", ())):
+        return
+    body = {**kept.body, "services": [name for name in kept.body["services"] if name not in names]}
+    if (found := kept.body.get(installed.KEY)) and found["stale"]:
+        body[installed.KEY] = found | {"stale": {name: of for name, of in found["stale"].items() if name not in names}}
+    patch_status_store.put(tx, replace(kept, body=body))
 
 
 def _before(tx: Tx, order: StoredOrder) -> Upkeep:
@@ -48,6 +97,10 @@ def _report_fields(report: PatchReport | None) -> dict[str, Any]:
     fields = {name: value[:MAX_ITEMS] if isinstance(value, list) else value for name, value in fields.items()}
     if report.reboot_required is None:  # a run that could not determine it keeps the stored value
         fields = {name: value for name, value in fields.items() if not name.startswith("reboot_")}
+    if report.rolled_back:  # the guest was started anew
+        fields["services"] = []
+    elif report.reboot_required is None and not report.services:  # it has not looked
+        del fields["services"]
     fields["left"] = len(report.left)
     return fields if report.system is None else {**fields, "system": asdict(report.system)}
 

@@ -13,13 +13,14 @@ from nanny_ops.control.patching import estimate, hold
 from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import hold_store
+from nanny_ops.control.patching.store import hold_store, offered_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.clock import stamp_optional
-from nanny_ops.protocol.feature import DRY_RUN_PROBES
+from nanny_ops.protocol.feature import DRY_RUN_PROBES, VERSIONS
+from nanny_ops.protocol.installed import bare_name
 from nanny_ops.protocol.rollout import PlannedPackage, PlannedTarget, RolloutTerms
 
 #: Packages that usually require a reboot; a container has no kernel of its own.
@@ -39,6 +40,7 @@ class Planner:
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._exceptions = hold_store.active(tx, team_id, now)
+        self._first_seen: dict[str, dict[str, datetime]] = {}
         self._wanted: dict[str, bool] = {}
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
@@ -50,6 +52,8 @@ class Planner:
         self._upkeep = patch_status_store.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
         work = Work(self._terms.policy, starts, [] if self._terms.reboot == "never" else ["reboot"])
         self._forecast = Forecast(self._tx, self._team_id, work, machines, self._now)
+        self._has_rings = self._terms.versions == "tested" and bool(self._terms.rings) and len(machines) > 1
+        self._start = starts[0] if starts else self._now
         changes = self._terms.policy.mode == "apply"
         self._own = own_machine.warnings(self._tx, self._team_id, machines) if changes else {}
 
@@ -78,7 +82,9 @@ class Planner:
             protection=outlook.protection,
             hashed_gap=outlook.own_gap,
             protection_gap=self._gap(machine, outlook),
-            warning=" ".join(filter(None, [*outlook.warnings, obstacle, self._own.get(place)])),
+            warning=" ".join(
+                filter(None, [*outlook.warnings, obstacle, self._unlimited(machine), self._own.get(place)])
+            ),
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),
             estimate_source="history" if has_history else "default",
         )
@@ -103,13 +109,35 @@ class Planner:
         policy, guest = self._terms.policy, machine.guest and TaggedGuest(machine.guest.id, machine.guest.tags)
         holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
         excluded = [*policy.exclude, *(item.name for item in holds)]
-        return [
+        found = [
             package
             for package in sorted(self._pending.get(machine.place[1], ()), key=lambda item: item.name)
             if self._is_wanted(package)
             and (package.security or not policy.security_only)
             and not first_match(package.name, excluded)
         ]
+        return self._old_enough(machine, found) if self._terms.min_age_hours and policy.mode == "apply" else found
+
+    def _old_enough(self, machine: Candidate, packages: list[PlannedPackage]) -> list[PlannedPackage]:
+        if self._forecast.lacking(machine, VERSIONS):
+            return packages
+        unread = {package.name for package in packages} - self._first_seen.keys()
+        self._first_seen |= offered_store.first_seen(self._tx, self._team_id, unread)
+        before = self._start - timedelta(hours=self._terms.min_age_hours)
+        urgent: list[str] = []
+        return [
+            package
+            for package in packages
+            if bare_name(package.name) in urgent
+            or self._first_seen[package.name].get(package.version, self._now) <= before
+        ]
+
+    def _unlimited(self, machine: Candidate) -> str:
+        """Return the warning for a target that cannot be limited to tested or old versions."""
+        terms = self._terms
+        limited = terms.policy.mode == "apply" and (terms.min_age_hours or self._has_rings)
+        lacking = self._forecast.lacking(machine, VERSIONS) if limited else ""
+        return lacking and f"{lacking} cannot choose versions, so the newest are installed."
 
     def _is_wanted(self, package: PlannedPackage) -> bool:
         if package.name not in self._wanted:

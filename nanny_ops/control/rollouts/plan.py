@@ -1,10 +1,11 @@
 """The plan of a rollout: its targets by ring with their expected changes, and the hash that approvals bind to."""
 
 import hashlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, fields, replace
 from datetime import datetime
+from typing import Any
 
 import msgspec
 
@@ -15,7 +16,7 @@ from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import options
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.rollouts import canary, window
+from nanny_ops.control.rollouts import canary, version_forecast, window
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts.forecast import Entry, Planner, estimate_end
@@ -39,6 +40,9 @@ from nanny_ops.protocol.rollout import (
 
 #: Windows that are searched for the estimated end, and digits that identify a hash.
 WINDOWS, SHORT_HASH = 60, 12
+#: Fields that are hashed only if they are set, so that a plan which an earlier release has approved keeps its hash.
+LATER_TERMS = {"versions": "newest", "if_gone": "skip", "if_untested": "install", "min_age_hours": 0}
+LATER_POLICY = {"restart_services": False, "restart_except": [], "cves": []}
 
 
 @dataclass(frozen=True)
@@ -57,14 +61,20 @@ class Plan:
             {name: value for name, value in vars(ring).items() if value or name != "canary"}
             for ring in self.request.rings
         ]
-        given = vars(self.request) | {"rings": rings}
-        terms = [given[field.name] for field in fields(RolloutTerms)]
+        policy = _without_defaults(vars(self.request.policy), LATER_POLICY)
+        given = {field.name: getattr(self.request, field.name) for field in fields(RolloutTerms)}
+        given = _without_defaults(given, LATER_TERMS) | {"rings": rings, "policy": policy}
+        terms = [(name, value) if name in LATER_TERMS else value for name, value in given.items()]
         targets = [
             (row.ring, row.place, row.name, plan.services, plan.packages, plan.reboot, plan.gap_in_hash())
             for row, plan in self.entries
         ]
         content = [terms, self.request.window, self.request.until, targets]
         return hashlib.sha256(msgspec.json.encode(content, order="sorted")).hexdigest()
+
+
+def _without_defaults(values: Mapping[str, Any], defaults: Mapping[str, object]) -> dict[str, Any]:
+    return {name: value for name, value in values.items() if name not in defaults or value != defaults[name]}
 
 
 def is_hash(given: str, digest: str) -> bool:
@@ -86,6 +96,9 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
         raise ValidationFailed("policy.expires_at: leave it out; the window limits the orders.", field="policy")
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
         raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
+    for name in ("if_gone", "if_untested"):
+        if terms.versions != "tested" and getattr(terms, name) != LATER_TERMS[name]:
+            raise ValidationFailed(f"{name}: has no effect unless versions is tested.", field=name)
     patch_kind.check_arguments(terms.policy)
     options.check(tx, terms.policy, "lxc:0", team_id)
     if terms.policy.script_id:
@@ -179,6 +192,9 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
     serial, start = plan.request.policy.mode == "apply", max(now, progress.bake_until or EPOCH)
     continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, NEVER)]), start, serial=serial)
     end = estimate_end(plan.rings, plan.entries, window.upcoming(tx, progress, now, WINDOWS), start, serial=serial)
+    entries = plan.entries
+    if progress.state not in FINAL_STATES:
+        entries = version_forecast.with_warnings(tx, progress.team_id, plan.request, entries)
     rings = [
         PlannedRing(
             name=ring["name"],
@@ -186,7 +202,7 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
             bake_seconds=ring["bake_seconds"],
             error_budget=ring["error_budget"],
             accept=ring["accept"],
-            targets=[planned for row, planned in plan.entries if row.ring == number],
+            targets=[planned for row, planned in entries if row.ring == number],
         )
         for number, ring in enumerate(plan.rings)
     ]

@@ -12,8 +12,9 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import unprotected
 from nanny_ops.control.patching.store.availability_store import LockedGuest, locked_guests
 from nanny_ops.control.rollouts import plan as rollout_plan
-from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store import rollout_store, tested_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
+from nanny_ops.control.rollouts.tested import Tested
 from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutState
@@ -46,6 +47,8 @@ class Run:
     request: RolloutRequest
     now: datetime
     _locked: dict[str, list[LockedGuest]] = field(default_factory=dict, init=False)
+    #: The tested versions by platform, once this step has read them.
+    tested: dict[str, Tested] | None = field(default=None, init=False)
 
     @classmethod
     def load(cls, tx: Tx, order: StoredOrder, now: datetime) -> Self:
@@ -98,6 +101,7 @@ class Run:
         """End the rollout; targets that are still pending are skipped."""
         rollout_store.skip_pending(self.tx, self.order.id, len(self.progress.rings), reason)
         self.progress.state, self.progress.bake_until, self.progress.approval_expires_at = state, None, None
+        tested_store.drop(self.tx, self.order.id)
         bare = self.unprotected()
         reason += unprotected.sentence(bare)
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}

@@ -12,7 +12,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import unprotected
 from nanny_ops.control.patching.availability import Availability
-from nanny_ops.control.rollouts import lock, window
+from nanny_ops.control.rollouts import idle_canary, lock, window
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
@@ -73,7 +73,8 @@ def _advance_ring(run: Run) -> datetime | None:
     pending = rollout_store.in_state(run.tx, progress, "pending")
     ready = [target for target in pending if target.step != "probe" or rollout_target.verify(run, fleet, target)]
     counts = run.ring_counts()
-    if reason := rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1]):
+    reason = rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1])
+    if reason := reason or _untested_reason(run, counts["failed"]):
         failed_targets = rollout_store.in_state(run.tx, progress, "failed") or rollout_store.in_state(
             run.tx, progress, "missed"
         )
@@ -81,11 +82,19 @@ def _advance_ring(run: Run) -> datetime | None:
         run.enter("halted", reason + example + unprotected.sentence(run.unprotected()), "halted")
         return None
     if not (counts["pending"] or counts["running"]):
-        return _finish_ring(run)
+        return run.now if idle_canary.replace_one(run, fleet) else _finish_ring(run)
     next_at = _work(run, fleet, ready, counts["running"])
     if any(target.state not in {"pending", "running"} for target in ready) or _postpone_locked(run, ready):
         return run.now
     return min(next_at, run.now + RECHECK) if len(ready) < counts["pending"] else next_at
+
+
+def _untested_reason(run: Run, failed: int) -> str:
+    """Return why the rule ``halt`` halts the rollout, whatever the ring's error budget; empty if it does not."""
+    if failed <= run.ring["accepted_failed"] or run.ring["skipped"]:
+        return ""
+    outcomes = {target.outcome for target in rollout_store.in_state(run.tx, run.progress, "failed")}
+    return "A target needs a version that no canary got." if Outcome.UNTESTED in outcomes else ""
 
 
 def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
@@ -175,7 +184,7 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
 
 def _finish_ring(run: Run) -> datetime | None:
     progress, ring = run.progress, run.ring
-    if ring["bake_seconds"] and not (ring["baked"] or ring["skipped"]):
+    if ring["bake_seconds"] and not (ring["baked"] or ring["skipped"]) and run.ring_counts():
         return _bake(run)
     progress.bake_until = None
     if not ring["skipped"]:

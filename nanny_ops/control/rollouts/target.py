@@ -12,7 +12,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate, kernel
 from nanny_ops.control.patching.availability import Availability, Obstacle
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.rollouts import lock
+from nanny_ops.control.rollouts import lock, version_limit
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
@@ -139,7 +139,8 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
         return found
     if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
         return Obstacle("fault", f"No agent is online on {machine.node}.")
-    return None
+    reason = version_limit.wait_reason(run, target)
+    return Obstacle("busy", reason) if reason else None
 
 
 def _await_lock(run: Run, target: Target, reason: str) -> dict[str, Any]:
@@ -166,15 +167,18 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     bound = (request.approvers or request.plan_hash) and request.policy.mode == "apply" and not request.policy.script_id
     if bound and target.step == "patch":
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
+    is_check = False
+    if target.step == "patch":
+        child, is_check = version_limit.apply(run, target, machine, child)
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
     expires_at = min(latest, run.now + timedelta(seconds=request.wait_seconds))
     spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
     child = replace(child, parent_id=run.order.id, expires_at=expires_at, request=spec)
-    if target.step == "probe":
+    if target.step == "probe" or is_check:
         lifecycle.create(run.tx, child)
     else:
         child = order_service.place_step(run.tx, child, "/".join(target.place), run.now)
-    placed = target.orders | {target.step: child.id}
+    placed = target.orders | {target.step: child.id} | ({version_limit.CHECK: child.id} if is_check else {})
     since = target.waiting_since if lock.is_waiting(target) else None  # the order may meet the lock again
     update(run, target, state="running", node=machine.node, reason="", orders=placed, waiting_since=since)
 
@@ -190,12 +194,15 @@ def _after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
         return not_started(target, Outcome.EXPIRED, child.reason)
     if target.step == "probe":
         return _after_probe(run, target, child)
+    if child.id == target.orders.get(version_limit.CHECK):  # if it has failed, the patch will say why
+        return {"state": "pending", "reason": ""}
     ended = {"outcome": child.outcome, "reason": child.reason}
     if child.outcome not in GOOD and not (target.step == "patch" and child.outcome in run.ring["accept"]):
         locked = lock.met_by(child)
         return _await_lock(run, target, locked) if locked else ended | {"state": "failed"}
     if target.step == "reboot":
         return {"state": "pending", "step": "probe", "reason": ""}
+    version_limit.record(run, target, child)
     return ended | _after_patch(run, child)
 
 

@@ -9,6 +9,8 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, show
+from nanny_ops.protocol.patch_report import StaleService
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.upkeep import Support, UpkeepState
 
 app = Noun("Pending updates and restarts.", cls=with_default("list"), no_args_is_help=False)
@@ -19,7 +21,7 @@ COLUMNS: dict[str, Column] = {
     "pending": "pending",
     "security": "security",
     "skipped": Extra("left"),
-    "restart": ("restart_required", flag),
+    "restart": "restart",
     "system": Extra("system"),
     "fixes until": Extra("until"),
     "checked": ("looked_at", age),
@@ -37,7 +39,9 @@ def list_updates(
     state: Annotated[str, choice(get_args(UpkeepState), "Only in this state")] = "",
     support: Annotated[str, choice(get_args(Support), "Only with this support status")] = "",
     security: Annotated[bool, typer.Option("--security", help="Only with pending security updates.")] = False,
-    restart: Annotated[bool, typer.Option("--restart", help="Only those that need a restart.")] = False,
+    restart: Annotated[
+        bool, typer.Option("--restart", help="Only those that need a reboot, or a restart of services or QEMU.")
+    ] = False,
     as_json: AsJson = False,
     limit: Limit = 1000,
 ) -> None:
@@ -57,9 +61,17 @@ def waiting(kept: Mapping[str, Any] | None) -> str:
     return f"{kept['pending']}{security}" if kept["state"] == "pending" else "none"
 
 
+def _restart(record: Mapping[str, Any]) -> str:
+    """Return ``yes`` for a reboot, else what of the target runs old code."""
+    names = [StaleService(name=name).describe() for name in record.get("services", ())]
+    services = [", ".join(names) if len(names) < 3 else counted(len(names), "service")]
+    parts = ["yes"] if record["restart_required"] else services * bool(names)
+    return ", ".join(parts + ["old QEMU"] * bool(record.get("old_qemu"))) or flag(record["restart_required"])
+
+
 def _row(record: dict[str, Any]) -> dict[str, Any]:
     label = record["name"] if record["vmid"] is None else f"{record['vmid']} {record['name']}"
     until = record["supported_until"]
     unknown = {name: "?" for name in ("pending", "security") if record[name] is None}
     text = f"{until} (ended)" if record["support"] == "ended" else until or record["support"]
-    return {**record, "who": label, "until": text, **unknown}
+    return {**record, "restart": _restart(record), "who": label, "until": text, **unknown}

@@ -27,6 +27,13 @@ COLUMNS: dict[str, Column] = {
     "why": "reason",
     "made": Extra(("created_at", age)),
 }
+PROPOSAL_COLUMNS: dict[str, Column] = {
+    "package": "package",
+    "version": "version",
+    "rolled back on": "rolled_back_on",
+    "pending on": "waiting",
+    "to hold it": "command",
+}
 Key = Annotated[str, id_argument("HOLD", "package-exceptions", text="The package, or the id of its hold.")]
 
 
@@ -72,6 +79,14 @@ def list_exceptions(
     with connect() as client:
         found = client.exceptions(limit, active="" if every else "true")
     show([_row(hold) for hold in found], COLUMNS, as_json=as_json)
+
+
+@app.command()
+def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
+    """List versions that were rolled back on one guest and are pending on others."""
+    with connect() as client:
+        found = client.proposed_holds(limit)
+    show([asdict(proposal) for proposal in found], PROPOSAL_COLUMNS, as_json=as_json)
 
 
 @app.command("show")

@@ -33,7 +33,7 @@ ONLY_HELP = "Only these packages; repeatable or comma-separated."
 #: Options whose names and values are those of the order.
 PASSED_THROUGH = (
     "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
-    "backup_storage", "rollback", "snapshot_keep", "start_stopped",
+    "backup_storage", "rollback", "snapshot_keep", "start_stopped", "restart_services",
 )  # fmt: skip
 
 
@@ -143,6 +143,12 @@ class RawOptions:
         bool,
         typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=SAFETY_PANEL),
     ] = False
+    restart_services: Annotated[
+        bool, typer.Option(help="Restart services that use replaced files.", rich_help_panel=SAFETY_PANEL)
+    ] = False
+    restart_except: Annotated[
+        Words, typer.Option(help="Services not to restart; 'postgresql*' is a pattern.", rich_help_panel=SAFETY_PANEL)
+    ] = None
     bake: Annotated[int, duration("Time to wait before health checks.", rich_help_panel=SAFETY_PANEL)] = 0
     pre_hook: Annotated[
         Words,
@@ -218,6 +224,7 @@ def _order(typed: RawOptions) -> dict[str, Any]:
         "mode": "apply" if typed.apply else "dry-run",
         "exclude": patch_choice.split_values(typed.exclude),
         "only": patch_choice.split_values(typed.only),
+        "restart_except": patch_choice.split_values(typed.restart_except),
         "script_id": typed.script,
         "timeout_seconds": typed.timeout,
         "lock_timeout_seconds": typed.lock_timeout,

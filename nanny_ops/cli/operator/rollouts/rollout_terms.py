@@ -14,7 +14,8 @@ from nanny_ops.cli.operator.support import repetition
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.duration import duration, parse_duration
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.rollout import RebootRule
+from nanny_ops.protocol.patch_order import UntestedRule
+from nanny_ops.protocol.rollout import RebootRule, Versions
 
 PANEL = "Rollout"
 #: Options of ``patch run`` that are about a single order or about that command's output.
@@ -35,6 +36,19 @@ class Terms(patch_run.RawOptions):
     exclude: Annotated[Words, typer.Option(help=patch_run.EXCLUDE_HELP, rich_help_panel=METHOD_PANEL)] = None
     only: Annotated[Words, typer.Option(help=patch_run.ONLY_HELP, rich_help_panel=METHOD_PANEL)] = None
     ring: Annotated[Words, typer.Option(help=f"Add a ring; comma-separated: {RING}.", rich_help_panel=PANEL)] = None
+    versions: Annotated[
+        str,
+        choice(get_args(Versions), "What later rings install; tested is what the canary got", rich_help_panel=PANEL),
+    ] = "newest"
+    if_gone: Annotated[
+        str, choice(get_args(UntestedRule), "If a tested version is not offered any more", rich_help_panel=PANEL)
+    ] = "skip"
+    if_untested: Annotated[
+        str, choice(get_args(UntestedRule), "If a target needs a package that no canary has", rich_help_panel=PANEL)
+    ] = "install"
+    min_age: Annotated[
+        int, duration("Time since a check first saw a version.", unit="h", high=90 * 24, rich_help_panel=PANEL)
+    ] = 0
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
     reboot_timeout: Annotated[
         str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)
@@ -83,6 +97,10 @@ def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
         "exclude": exclude,
         "all": typed.every,
         "rings": [parse_ring(text) for text in typed.ring or ()],
+        "versions": typed.versions,
+        "if_gone": typed.if_gone,
+        "if_untested": typed.if_untested,
+        "min_age_hours": typed.min_age,
         "reboot": typed.reboot,
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),

@@ -1,8 +1,9 @@
 """Tables of installed packages and of versions."""
 
-from sqlalchemy import Column, LargeBinary, String, Table
+from sqlalchemy import JSON, Column, ForeignKey, Integer, LargeBinary, String, Table
 
 from nanny_ops.control.db.columns import Id, Instant, metadata
+from nanny_ops.control.db.columns import team as team_column
 
 #: The installed packages of all targets that have the same ones, in any team; ``upkeep`` names a set in its body. The
 #: id is the SHA-256 of the content, and ``body`` the compressed rows.
@@ -16,4 +17,29 @@ package_sets = Table(
     Column("manager", String(64), nullable=False),
     Column("reported_at", Instant, nullable=False),
     Column("body", LargeBinary, nullable=False),
+)
+
+#: The versions that a team's targets were offered: since when, and the last patch with it that was rolled back.
+offered_versions = Table(
+    "offered_versions",
+    metadata,
+    Column("team_id", Id, ForeignKey("teams.id"), primary_key=True),
+    Column("name", String(255), primary_key=True),
+    Column("version", String(255), primary_key=True),
+    Column("first_seen_at", Instant, nullable=False),
+    Column("rolled_back_at", Instant, index=True),
+    Column("rolled_back_by", Id),
+)
+
+#: What a target of an unfinished rollout had after its patch; see ``tested_store.Proof``.
+tested_sets = Table(
+    "tested_sets",
+    metadata,
+    Column("rollout_id", Id, primary_key=True),
+    Column("position", Integer, primary_key=True, autoincrement=False),
+    team_column(),
+    Column("platform", String(600), nullable=False),
+    Column("set_id", Id, nullable=False),
+    Column("held", JSON, nullable=False),
+    Column("added", JSON, nullable=False),
 )

@@ -9,10 +9,10 @@ from fastapi import Body, Query, Response
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.patching import hold_admin, hold_proposal
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
-from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
+from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, ProposedHold
 
 router = Router(prefix="/api/package-exceptions", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
@@ -68,6 +68,13 @@ async def list_package_exceptions(
         lambda tx: hold_store.page(tx, person.teams, paging.limit, paging.offset, now if active else None, id_prefix)
     )
     return paging.of([hold_admin.to_response(row, now) for row in found], total)
+
+
+@router.get("/proposals")
+async def list_proposed_holds(person: AsPerson, control: Control, paging: Paging) -> Listed[ProposedHold]:
+    """List the versions that were rolled back on one guest within 30 days and are pending on others."""
+    found = await control.database.read(lambda tx: hold_proposal.find(tx, person.teams, control.clock()))
+    return paging.of(found[paging.offset :][: paging.limit], len(found))
 
 
 @router.get("/{exception_id}", responses=MISSING)

@@ -1,6 +1,6 @@
 """Holds: their list, and the forms that add, change and release one."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Annotated
 
 from fastapi import Form, Response
@@ -11,10 +11,10 @@ from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.patching import hold_admin, hold_proposal
 from nanny_ops.control.patching.api import hold as hold_api
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.package_exception import PackageException
+from nanny_ops.protocol.package_exception import PROPOSED_DAYS, PackageException
 
 router = make_router("/console/holds")
 #: The scope of a hold by the field that names its object; without any it is for the whole team.
@@ -43,7 +43,14 @@ async def list_holds(visit: AsVisit, paging: Paging, ended: bool = False) -> Res
             found[hold.id] = label, url, hold.active and team_id in visit.person.teams_as("operator")
         return found
 
-    return visit.render("hold_list.html", listed=listed, ended=ended, objects=await visit.control.database.read(read))
+    return visit.render(
+        "hold_list.html",
+        listed=listed,
+        ended=ended,
+        objects=await visit.control.database.read(read),
+        proposals=await visit.control.database.read(lambda tx: hold_proposal.find(tx, teams, visit.now)),
+        proposed_end=(visit.now + timedelta(days=PROPOSED_DAYS)).date().isoformat(),
+    )
 
 
 @router.post("")

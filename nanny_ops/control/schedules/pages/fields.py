@@ -10,7 +10,7 @@ from nanny_ops.control.windows.pages.fields import rows, seconds, text, with_emp
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol import careful, duration, probe_text
 from nanny_ops.protocol.patch_batch import Select
-from nanny_ops.protocol.rollout import Ring
+from nanny_ops.protocol.rollout import Ring, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
 
 RING_NUMBERS = ("percent", "concurrency", "max_failures", "max_failure_percent")
@@ -33,6 +33,11 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     old = asdict(base)
     values = {field.name: old[field.name] for field in fields(ScheduleRequest) if field.name != "window"}
     values |= {name: text(sent, name, str(old[name])) for name in ("name", "team_id", "reboot", "approvers")}
+    values |= {name: text(sent, name, str(old[name])) for name in ("versions", "min_age_hours")}
+    rules = ("if_gone", "if_untested")
+    values |= {name: text(sent, name, old[name]) for name in rules}
+    if values["versions"] != "tested":
+        values |= {name: getattr(RolloutTerms, name) for name in rules}
     select = _select(sent, base.select, "", "kinds", "tags", "names", "pools", "nodes")
     policy = old["policy"] | {name: text(sent, name, old["policy"][name]) for name in ("mode", "protect")}
     policy |= {
@@ -41,6 +46,8 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
         "exclude": _words(sent, "packages", base.policy.exclude),
         "probes": _probes(sent, base) if "probes.0" in sent else old["policy"]["probes"],
     }
+    policy["restart_services"] = text(sent, "restart_services", "true" * base.policy.restart_services) == "true"
+    policy["restart_except"] = _words(sent, "restart_except", base.policy.restart_except) * policy["restart_services"]
     if policy["backup_storage"] == careful.ANY_STORAGE and policy["protect"] in {"none", "require-snapshot"}:
         policy["backup_storage"] = ""
     return values | {

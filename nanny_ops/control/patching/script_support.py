@@ -1,0 +1,16 @@
+"""The further options of patch scripts, which need an agent that passes them on and a script that declares them."""
+
+from nanny_ops.control.agents.capability import supports
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.scripts.store.script_store import Script
+from nanny_ops.protocol.feature import INVENTORY
+
+#: The option ``--fixes``; it came to agents together with the inventory.
+FIXES = "fixes"
+
+
+def obstacle(agent: Agent, script: Script, feature: str) -> str:
+    """Return the agent or script that lacks a feature, as the subject of a sentence; empty if neither does."""
+    if f"\n# nanny-ops: {feature}\n".encode() not in script.content:
+        return f"The script {script.name}"
+    return "" if supports(agent, INVENTORY if feature == FIXES else feature) else f"The older agent on {agent.hostname}"

@@ -1,0 +1,129 @@
+"""Which versions the targets of a running rollout may install: those of its canaries, and those that are old enough."""
+
+from collections.abc import Sequence
+from dataclasses import asdict, replace
+from datetime import timedelta
+from itertools import islice
+
+from nanny_ops.control.fleet import installed
+from nanny_ops.control.fleet.installed import Installed
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import script_support
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import offered_store, package_store, patch_store
+from nanny_ops.control.rollouts import tested as rollout_tested
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import rollout_store, tested_store
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.tested_store import Proof
+from nanny_ops.control.rollouts.tested import Tested
+from nanny_ops.control.scripts import scripts
+from nanny_ops.protocol.feature import VERSIONS
+from nanny_ops.protocol.installed import bare_name
+from nanny_ops.protocol.patch_order import VersionLimit
+from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT
+
+#: The key among a target's orders of the dry run that has found out its packages before its patch.
+CHECK = "check"
+#: Reasons to leave an update that hold for all targets of a rollout. With any other, the old version proves nothing.
+LEFT_BY_ALL = frozenset({"not_security", "security_unknown", "not_selected", *LEFT_BY_LIMIT})
+#: The newest versions of a package that are old enough, of all distributions, among which a target may choose.
+MAX_AGED = 12
+
+
+def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> tuple[StoredOrder, bool]:
+    """Return a patch with its limit, or in its place a check if the target's packages are unknown, and which it is."""
+    request, follows = run.request, _follows_canary(run)
+    if child.request_as(PatchSpec).mode != "apply" or not (follows or request.min_age_hours) or machine.agent is None:
+        return child, False
+    if script_support.obstacle(machine.agent, scripts.named(run.tx, child.script_id or "", [child.team_id]), VERSIONS):
+        return child, False  # the plan has said so
+    found = _installed(run, target)
+    if found is None and CHECK not in target.orders and (request.min_age_hours or _tested(run)):
+        check = {"mode": "dry-run", "protect": "none", "only": [], "security_only": False}
+        return replace(child, request=child.request | check), True
+    pending = {row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)}
+    limit = _of_canaries(run, found, pending) if follows else VersionLimit(untested=["*"], if_untested="install")
+    if request.min_age_hours:
+        limit = _old_enough(run, target, limit, pending)
+    terms = {"limit": asdict(limit), "min_age_hours": request.min_age_hours, "follows_canary": follows}
+    return replace(child, request=child.request | terms), False
+
+
+def wait_reason(run: Run, target: Target) -> str:
+    """Return why a target waits: no canary had its release, and another target is just trying the updates for it."""
+    if target.step != "patch" or not _follows_canary(run) or run.request.if_untested != "install":
+        return ""
+    platform = rollout_tested.platform_of(_installed(run, target))
+    if not platform or platform in _tested(run):
+        return ""
+    for other in rollout_store.in_state(run.tx, run.progress, "running"):
+        if rollout_tested.platform_of(_installed(run, other)) == platform:
+            return f"No canary runs {platform}, so {other.name} goes first."
+    return ""
+
+
+def record(run: Run, target: Target, child: StoredOrder) -> None:
+    """Keep what a canary has after its patch, or a later target that has installed what no canary had."""
+    if run.request.versions != "tested" or child.request_as(PatchSpec).mode != "apply":
+        return
+    report, found = patch_store.report_of(run.tx, child.id) or {}, _installed(run, target)
+    if found is None or not report.get("installed") or (target.ring and not report.get("untested")):
+        return
+    held = [bare_name(item["name"]) for item in report["left"] if item["version"] and item["why"] not in LEFT_BY_ALL]
+    added = [bare_name(item.name) for item in patch_store.changes_of(run.tx, child.id) if item.action == "install"]
+    proof = Proof(rollout_tested.platform_of(found), found.set_id, sorted(held), added, is_canary=not target.ring)
+    tested_store.put(run.tx, target, proof)
+
+
+def _follows_canary(run: Run) -> bool:
+    return run.request.versions == "tested" and run.request.policy.mode == "apply" and run.progress.ring > 0
+
+
+def _installed(run: Run, target: Target) -> Installed | None:
+    return installed.of(patch_status_store.find(run.tx, *target.place))
+
+
+def _tested(run: Run) -> dict[str, Tested]:
+    if run.tested is None:
+        run.tested = rollout_tested.combine(run.tx, tested_store.of_succeeded(run.tx, run.order.id))
+    return run.tested
+
+
+def _of_canaries(run: Run, found: Installed | None, pending: set[str]) -> VersionLimit:
+    """Return the limit of a later ring; it names only what differs from the canaries, to keep the order small."""
+    limit = VersionLimit(untested=["*"], if_gone=run.request.if_gone, if_untested=run.request.if_untested)
+    if found is None or (tested := _tested(run).get(rollout_tested.platform_of(found))) is None:
+        return limit
+    packages = rollout_tested.packages_of(run.tx, found.set_id)
+    return replace(
+        limit,
+        versions=sorted(set(tested.lacking(packages, map(bare_name, pending)))),
+        untested=sorted({package.name for package in packages if not tested.of(package)}),
+    )
+
+
+def _old_enough(run: Run, target: Target, limit: VersionLimit, pending: set[str]) -> VersionLimit:
+    """Narrow what a limit lets a target install without a test to old versions, and to fixes of exploited holes."""
+    limit = replace(limit, if_gone="skip") if limit.if_gone == "install" else limit  # its successor is younger still
+    if limit.if_untested != "install":
+        return limit
+    urgent: list[str] = []
+    names, before = (
+        set(_untested(limit, sorted(pending))) - set(urgent),
+        run.now - timedelta(hours=run.request.min_age_hours),
+    )
+    aged = [
+        f"{bare_name(name)}={version}"
+        for name, seen in offered_store.first_seen(run.tx, target.team_id, names).items()
+        if bare_name(name) not in urgent
+        for version in islice((version for version, at in seen.items() if at <= before), MAX_AGED)
+    ]
+    return replace(limit, versions=sorted({*limit.versions, *aged}), untested=urgent)
+
+
+def _untested(limit: VersionLimit, names: Sequence[str]) -> list[str]:
+    untested = set(limit.untested)
+    return [name for name in names if "*" in untested or bare_name(name) in untested]
