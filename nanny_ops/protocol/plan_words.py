@@ -40,7 +40,7 @@ def join(names: Iterable[str]) -> str:
 
 def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
     is_last, size, why = ring is plan.rings[-1], len(ring.targets), ring.targets[0].canary
-    done = "Patched" if plan.request.policy.mode == "apply" else "Checked"
+    done = "To patch" if plan.request.policy.mode == "apply" else "To check"
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
     how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
     parts = [f"{done}{place}{how}: {join(map(_with_updates, ring.targets))}.", why]
@@ -66,8 +66,12 @@ def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterat
     if terms.policy.protect == "none":
         yield "No snapshot or backup is made, so a patch cannot be undone."
         return
-    if names := join(target.name for target in targets if target.protection == "snapshot"):
+    snapshots = [target for target in targets if target.protection == "snapshot"]
+    if names := join(target.name for target in snapshots if not target.protection_gap):
         yield f"Protected by a snapshot: {names}."
+    yield from _by_reason(
+        "A snapshot is tried", [(one.protection_gap, one.name) for one in snapshots if one.protection_gap]
+    )
     if names := join(target.name for target in targets if target.protection == "backup"):
         yield f"Protected by a backup, which is not restored automatically: {names}."
     bare = [(target.protection_gap, target.name) for target in targets if target.protection == "none"]

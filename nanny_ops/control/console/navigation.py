@@ -37,7 +37,7 @@ ENTRIES = (
     Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches",)),
     Entry("Work", "Schedules", "/console/schedules", "calendar", related=("/console/new-schedule",)),
     Entry("Work", "Windows", "/console/windows", "busy", related=("/console/new-window",)),
-    Entry("Work", "Holds", "/console/holds", "plain"),
+    Entry("Work", "Holds", "/console/holds", "lock"),
     Entry("Work", "Rollouts", "/console/rollouts", "rings"),
     Entry("Work", "Maintenance", "/console/maintenances", "wrench", related=("/console/new-maintenance",)),
     Entry("Work", "Investigations", "/console/investigations", "search"),

@@ -34,7 +34,7 @@ def press(page: Page, name: str, role: str = "button") -> None:
 
 
 def test_the_first_night_and_its_changes(plane: Server, open_console: OpenConsole) -> None:
-    page, asked = open_console(plane.url, timezone_id="UTC"), []
+    page, asked = open_console(plane.url, "operator@example.com", timezone_id="UTC"), []
     page.on("dialog", lambda dialog: asked.append(dialog.message))
     page.goto("/console")
     step = page.locator("#first-steps [aria-current]")

@@ -26,6 +26,8 @@ class Step:
     action: str
     url: str
     may: bool = True
+    #: Whether its action is offered when it is done, too.
+    stays: bool = False
 
 
 async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> list[Step]:
@@ -41,13 +43,14 @@ async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> 
     join = "One line, typed on the node, installs the agent and connects it."
     night = f"Schedule {short(nights[0].name, 32)}." if nights else "A preview says what will happen to which guests."
     report = "After each night it says what needs you, and what was installed."
+    may_plan = operates and bool(guests)  # a schedule that fits no guest is refused
     steps = [
         Step(
             "Join a node", bool(fleet.agents), _joined(fleet) or join, "Show the join line", "/console/join", operates
         ),
         _updates(guests),
         _first_patch(guests, is_done=patched, may=operates),
-        Step("Choose the night", bool(nights), night, "Add a schedule", "/console/new-schedule", operates),
+        Step("Choose the night", bool(nights), night, "Add a schedule", "/console/new-schedule", may_plan),
         Step(
             "Say where the report goes",
             reports,
@@ -71,7 +74,13 @@ def _updates(guests: Sequence[Entry]) -> Step:
     if checked:
         detail = f"{plural(len(checked), 'guest')} checked, {due} with updates."
     return Step(
-        "See the updates", bool(checked), detail, "Show the guests", "/console/guests?sort=updates", bool(guests)
+        "See the updates",
+        bool(checked),
+        detail,
+        "Show the guests",
+        "/console/guests?sort=updates",
+        bool(guests),
+        stays=True,
     )
 
 
