@@ -148,6 +148,8 @@ class AgentProblem:
 
     text: str
     command: str
+    #: Whether only details are unknown, and all orders work.
+    minor: bool = False
 
     @property
     def advice(self) -> str:

@@ -52,12 +52,12 @@ def _problems(
         is_down = "token" not in reason.lower() and all(part.state == "failed" for part in unread)
         yield AgentProblem(text=f"It cannot read Proxmox VE. {reason}", command=RESTART_API if is_down else mend)
         return
-    for names in sorted(missing):
-        unknown = UNKNOWN.get(names.partition("|")[0], "some details")
-        text = f"Its API token lacks {names.replace('|', ' or ')}, so {unknown} are unknown."
-        yield AgentProblem(text=text, command=mend)
     if agent.cluster_pk and _allows_patches(policy):
         yield from (AgentProblem(text=text, command=mend) for text in _of_job_token(policy.get("job_token") or {}))
+    for names in sorted(missing):
+        unknown = UNKNOWN.get(names.partition("|")[0])
+        text = f"Its API token lacks {names.replace('|', ' or ')}, so {unknown or 'parts of the cluster'} are unknown."
+        yield AgentProblem(text=text, command=mend, minor=unknown is not None)
 
 
 def _allows_patches(policy: Mapping[str, Any]) -> bool:

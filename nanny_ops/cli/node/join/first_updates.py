@@ -29,12 +29,14 @@ def follow(
     while True:
         found = ask()
         faults = find_faults(found)
-        for check in found.checks:
-            if check.state != "waiting" and not faults and (check.name, check.vmid) not in shown:
+        waiting = sum(check.state == "waiting" for check in found.checks)
+        is_over = clock() - began >= (FIRST_REPORT if faults else seconds) or not (faults or waiting)
+        # Before all agents have reported, the guests of the others would be listed as having none.
+        for check in found.checks if is_over or not faults else ():
+            if check.state != "waiting" and (check.name, check.vmid) not in shown:
                 shown.add((check.name, check.vmid))
                 print(describe(check), flush=True)
-        waiting = sum(check.state == "waiting" for check in found.checks)
-        if clock() - began >= (FIRST_REPORT if faults else seconds) or not (faults or waiting):
+        if is_over:
             break
         sleep(PAUSE)
     if waiting and not faults:
@@ -43,21 +45,25 @@ def follow(
     return not faults
 
 
-def faults_of(found: JoinProgress, agent_id: str, nodes: Collection[str]) -> list[str]:
-    """Say what is wrong with this machine's agent and with those of the nodes that have joined."""
+def faults_of(found: JoinProgress, agent_id: str, nodes: Collection[str], *, minor: bool = True) -> list[str]:
+    """Say what is wrong with this machine's agent and with those of the nodes that have joined.
+
+    Without ``minor``, unknown details do not count.
+    """
     ours = [agent for agent in found.agents if agent.agent_id == agent_id or agent.node in nodes]
-    lines = [plain(f"{agent.hostname}: {fault}") for agent in ours for fault in _faults(agent)]
+    lines = [plain(f"{agent.hostname}: {fault}") for agent in ours for fault in _faults(agent, minor=minor)]
     silent = sorted(set(nodes) - {agent.node for agent in ours})
     return lines or [f"{node}: Its agent has not reported it; run 'nanny-agent status' there." for node in silent]
 
 
-def _faults(agent: JoinedAgent) -> Iterator[str]:
+def _faults(agent: JoinedAgent, *, minor: bool) -> Iterator[str]:
     if agent.duplicate_identity:
         yield "Another agent has this node or this identity; the agent's page in the console says what to do."
     if agent.health_status != "healthy" or not agent.settled:
         yield "Its agent has not reported; run 'nanny-agent status' there."
     for problem in agent.problems:
-        yield f"{problem.text} {problem.advice}"
+        if minor or not problem.minor:
+            yield f"{problem.text} {problem.advice}"
 
 
 def describe(check: FirstCheck) -> str:

@@ -31,6 +31,11 @@ READ_TOKEN = CREDENTIAL_STORE / f"{CREDENTIAL}pve-token"
 HELPER_SOCKET = "/run/nanny-agent-helper.socket"
 #: The oldest Proxmox VE whose privileges are known here, and whose Debian has a Python for the agent.
 OLDEST = 8
+DETAILS = (
+    "Proxmox VE shows backups, updates and guest agents only to a token that could also change them.\n"
+    "With --auditor-only the agent's own token gets no such privilege, and these details stay unknown."
+)
+NO_AGENT = "echo It has no agent yet: run the join line with --cluster. >&2; exit 1"
 GO_ON = "Remove the cause and run this again, which goes on from there. 'nanny-agent leave' undoes what is done."
 
 
@@ -66,11 +71,13 @@ def join(settings: Settings, dependencies: Dependencies, options: argparse.Names
     others = joining.cluster.others if joining.cluster else []
     system = f" (Proxmox VE {joining.cluster.release})" if joining.cluster else ""
     step.show(f"To join {settings.url}, {name}{system} will:" if steps else f"{name} needs no change.", steps)
+    if any(access.ROLES[0].name in one.text for one in steps):
+        print(DETAILS)
     if answer is None:
         print(f"The policy {joining.policy_file} stays as it is; --allow replaces it.")
     if others and options.cluster:
         print(
-            f"Then the same is done over SSH on {', '.join(member.name for member in others)}, with their own tokens."
+            f"Then the same is done over SSH on {', '.join(member.name for member in others)}, each with its own tokens."
         )
     if options.dry_run:
         return DONE
@@ -85,8 +92,8 @@ def join(settings: Settings, dependencies: Dependencies, options: argparse.Names
     print(f"\n{', '.join(joined)} {verb} joined{health}. The console is at {settings.url}/console")
     if failed:
         print(f"Not joined: {', '.join(failed)}. Remove the cause and run this again, here or there.")
-    elif others and not options.cluster and not options.answer and options.wait > 0:
-        print("With --cluster, the other nodes of the cluster join too.")
+    elif others and options.script and not options.cluster and options.wait > 0:
+        print("With --cluster at its end, the line joins the other nodes of the cluster too.")
     return DONE if is_healthy and not failed else FAILED
 
 
@@ -187,7 +194,8 @@ class Joining:
         words = ["--yes", "--wait", "0", *(["--auditor-only"] if self.options.auditor_only else [])]
         if answer := answer or allowance.written_for(self.policy_file):
             words += ["--allow" if self.options.allow else "--answer", answer]
-        command, stdin = shlex.join(["nanny-agent", "join", *words]), b""
+        again = shlex.join(["nanny-agent", "join", *words])
+        command, stdin = f"if command -v nanny-agent >/dev/null; then {again}; else {NO_AGENT}; fi", b""
         if self.options.script:
             receive = f"read -r {TOKEN_VARIABLE} && export {TOKEN_VARIABLE} && cat >{SCRIPT_FILE}"
             command = f"{receive} && {shlex.join(['sh', SCRIPT_FILE, *words])}"
@@ -196,7 +204,8 @@ class Joining:
 
     def wait(self, nodes: list[str]) -> bool:
         """Show the first updates, and return whether this agent and those of the nodes are healthy."""
-        faults = partial(first_updates.faults_of, agent_id=agent_id_of(self.settings), nodes=nodes)
+        minor = not self.options.auditor_only
+        faults = partial(first_updates.faults_of, agent_id=agent_id_of(self.settings), nodes=nodes, minor=minor)
         return first_updates.follow(self._progress, faults, self.options.wait)
 
     def _progress(self) -> JoinProgress:
