@@ -10,7 +10,7 @@
   gather_facts: false
   tasks:
     - name: Patch through the agent
-      nanny.ops.operation:
+      nanny.ops.order:
         agent_id: "{{ nanny.agent_id }}"
         vmid: "{{ nanny.vmid | default(omit, true) }}"
         mode: "{{ patch_mode | default('apply') }}"

@@ -250,7 +250,7 @@ def test_the_module_reboots_the_node_and_another_boot_is_the_proof(site: Site, t
 
     told = ansible.play([module("ordered", **mine, wait_timeout=1)])
     assert told["ordered"].how == "failed"
-    assert "It continues; nanny.ops.operation_info shows" in told["ordered"].result["msg"]
+    assert "It continues; nanny.ops.order_info shows" in told["ordered"].result["msg"]
     site.machine.await_boot(after=pid)
     order_id = told["ordered"].result["operation"]["id"]
     first = done(site.boss, order_id)

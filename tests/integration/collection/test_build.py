@@ -22,7 +22,7 @@ def test_an_installed_collection_works(ansible: Ansible, tmp_path: Path) -> None
     assert installed.returncode == 0, installed.stderr
     root = there / "ansible_collections" / "nanny" / "ops"
     names = {str(path.relative_to(root)) for path in root.rglob("*")}
-    assert {"plugins/modules/operation.py", "COPYING", "MANIFEST.json", "meta/runtime.yml", "CHANGELOG.md"} <= names
+    assert {"plugins/modules/order.py", "COPYING", "MANIFEST.json", "meta/runtime.yml", "CHANGELOG.md"} <= names
     assert not [name for name in names if name.startswith("tests") or "__pycache__" in name or "ruff" in name]
     asked = ansible.program("ansible", "localhost", "-m", "nanny.ops.agent_info", collections=there)
     assert asked.returncode == 0, asked.stdout + asked.stderr

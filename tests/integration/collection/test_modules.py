@@ -102,10 +102,10 @@ def test_packages_are_held_back_until_that_is_ended(ansible: Ansible, admin: htt
         [
             task("checked", "package_exception", check=True, reason="breaks", **held),
             task("none yet", "package_exception_info", package="containerd"),
-            task("held", "package_exception", check=False, reason="breaks", **held),
+            task("held", "hold", check=False, reason="breaks", **held),
             task("kept", "package_exception", reason="breaks", **held),
             task("for another reason", "package_exception", reason="vendor", **held),
-            task("shown", "package_exception_info", package="containerd"),
+            task("shown", "hold_info", package="containerd"),
             task("ended", "package_exception", state="absent", **where),
             task("ended before", "package_exception", state="absent", **where),
             task("no tag", "package_exception", package="containerd", scope="group", reason="x"),

@@ -67,14 +67,14 @@ def test_a_patch_is_changed_by_its_packages(ansible: Ansible, worker: Worker) ->
     mine = {"agent_id": worker.agent.id}
     run = ansible.play(
         [
-            task("checked", "operation", check=True, **mine, security_only=True, hooks=[]),
+            task("checked", "order", check=True, **mine, security_only=True, hooks=[]),
             task("tried", "operation", **mine, mode="dry-run"),
             {
                 **task("done", "operation", check=False, **mine, output=True, idempotency_key="tonight"),
                 "register": "it",
             },
-            task("the same order", "operation", **mine, idempotency_key="tonight"),
-            task("shown", "operation_info", operation_id="{{ it.operation.id }}"),
+            task("the same order", "order", **mine, idempotency_key="tonight"),
+            task("shown", "order_info", order_id="{{ it.order.id }}"),
             task("listed", "operation_info", **mine, mode="apply"),
             task("too late", "operation", state="cancelled", operation_id="{{ it.operation.id }}"),
             {
@@ -95,7 +95,7 @@ def test_a_patch_is_changed_by_its_packages(ansible: Ansible, worker: Worker) ->
     assert run["done"].result["diff"]["before"] == "openssl 3.0.14-1\n"
     assert run["done"].result["diff"]["after"] == "openssl 3.0.15-1\n"
     order = run["done"].result["operation"]["id"]
-    assert run["the same order"].result["operation"]["id"] == order
+    assert run["the same order"].result["order"]["id"] == order
     assert run["shown"].result["operations"][0]["package_list"][0]["name"] == "openssl"
     assert [one["id"] for one in run["listed"].result["operations"]] == [order]
     assert run["looked up"].result["ansible_facts"] == {"outcome": "ok", "newest": order, "names": ["openssl"]}

@@ -24,4 +24,4 @@ def test_what_is_held_back_stays_with_an_agent_too(given: dict[str, Any], left: 
     for name in ("patch_out", "patch_held", "patch_left"):
         known[name] = evaluated(order["vars"][name], **known)
     assert known["patch_left"] == left
-    assert "patch_left" in order["nanny.ops.operation"]["exclude"]
+    assert "patch_left" in order["nanny.ops.order"]["exclude"]

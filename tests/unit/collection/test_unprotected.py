@@ -3,14 +3,14 @@
 from unittest.mock import Mock
 
 import pytest
-from ansible_collections.nanny.ops.plugins.modules import operation, rollout
+from ansible_collections.nanny.ops.plugins.modules import order, rollout
 
 
 @pytest.mark.parametrize("cause", ["", "Bind mounts prevent it: mp0."])
 def test_an_order_warns_and_succeeds(cause: str) -> None:
     module = Mock(params={"output": False})
     ended = {"id": "p", "mode": "apply", "outcome": "ok", "package_list": [], "unprotected": cause}
-    operation._to_result(module, Mock(), ended, known=False)
+    order._to_result(module, Mock(), ended, known=False)
     said = [call.args[0] for call in module.warn.call_args_list]
     assert said == [f"The target was patched without a snapshot or backup: {cause}"] * bool(cause)
     module.fail_json.assert_not_called()

@@ -132,6 +132,8 @@ releases:
   0.3.0:
     changes:
       minor_changes:
+      - hold, hold_info, order, order_info - the new names of ``package_exception``,
+        ``operation`` and their ``_info`` modules, which still work.
       - operation, rollout - warn if a target was patched without the protection that
         was asked for.
       - package_exception, patch - packages can be named by patterns.

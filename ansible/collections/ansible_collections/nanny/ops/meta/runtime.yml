@@ -1,15 +1,29 @@
 ---
 requires_ansible: ">=2.19.0"
+plugin_routing:
+  modules: # former names
+    operation:
+      redirect: nanny.ops.order
+    operation_info:
+      redirect: nanny.ops.order_info
+    package_exception:
+      redirect: nanny.ops.hold
+    package_exception_info:
+      redirect: nanny.ops.hold_info
 action_groups:
   nanny:
     - agent
     - agent_info
     - enrollment_token
     - enrollment_token_info
+    - hold
+    - hold_info
     - investigation
     - investigation_info
     - operation
     - operation_info
+    - order
+    - order_info
     - package_exception
     - package_exception_info
     - rollout

@@ -122,6 +122,7 @@ class ActionModule(ActionBase):
             "changed": would and (packages or rebooted or in_doubt),
             "failed": not succeeded,
             "msg": "%s: %s" % (operation["outcome"], operation["reason"]),
+            "order": operation,
             "operation": operation,
             "rebooted": rebooted,
             "diff": diff_of(operation),

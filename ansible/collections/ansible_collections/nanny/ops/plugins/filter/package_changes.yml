@@ -9,7 +9,7 @@ DOCUMENTATION:
     - The authors of nanny-ops (@nanny-ops)
   options:
     _input:
-      description: An order, a registered result of M(nanny.ops.operation), also from a loop, or a list of these.
+      description: An order, a registered result of M(nanny.ops.order), also from a loop, or a list of these.
       type: raw
       required: true
     security:

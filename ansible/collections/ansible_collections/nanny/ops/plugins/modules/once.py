@@ -16,7 +16,7 @@ description:
     waits while that playbook or one of its modules is still running.
   - The tasks between claim and completion run to their end once. After a kill they start again, so they must be
     idempotent, as Ansible tasks usually are. A step that must not be repeated needs its own key, such as
-    O(nanny.ops.operation#module:idempotency_key).
+    O(nanny.ops.order#module:idempotency_key).
 author:
   - The authors of nanny-ops (@nanny-ops)
 attributes:
@@ -66,7 +66,7 @@ EXAMPLES = r"""
   when: not taken.mine
 
 - name: Restart what needs a restart
-  nanny.ops.operation:
+  nanny.ops.order:
     agent_id: "{{ ansible_eda.event.nanny.detail.agent_id }}"
     kind: reboot
     idempotency_key: "{{ ansible_eda.event.meta.uuid }}"

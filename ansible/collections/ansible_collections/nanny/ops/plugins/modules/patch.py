@@ -36,7 +36,7 @@ options:
     default: []
   holds:
     description:
-      - Packages to hold back, each with a reason. They are left unchanged and reported in RV(operation.report) with
+      - Packages to hold back, each with a reason. They are left unchanged and reported in RV(order.report) with
         V(exception) and the reason. No hold is set on the target.
     type: list
     elements: dict
@@ -121,7 +121,7 @@ attributes:
     description: Reports packages with their versions before and after.
     support: full
 seealso:
-  - module: nanny.ops.operation
+  - module: nanny.ops.order
     description: Patch through an agent, with snapshots, probes and rollback.
 """
 
@@ -147,11 +147,11 @@ EXAMPLES = r"""
 
 RETURN = r"""
 ---
-operation:
+order:
   description: The result, in the format of an order of the control plane.
   returned: always
   type: dict
-  contains:
+  contains: &fields
     id:
       description: Always null, since the run is not stored.
       type: str
@@ -208,6 +208,11 @@ operation:
       type: dict
       returned: always
       sample: {reboot_required: false}
+operation:
+  description: The former name of RV(order).
+  returned: always
+  type: dict
+  contains: *fields
 rebooted:
   description: Whether the target was rebooted and is up again.
   returned: always

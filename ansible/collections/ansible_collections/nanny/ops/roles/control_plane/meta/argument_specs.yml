@@ -75,10 +75,10 @@ argument_specs:
             description: "Hours to keep events for replay."
             type: int
           output_retention_days:
-            description: "Days to keep the output of scripts after an operation has ended; 0 keeps it forever."
+            description: "Days to keep the output of scripts after an order has ended; 0 keeps it forever."
             type: int
           operation_retention_days:
-            description: "Days to keep ended operations and batches, except their audit entries; 0 keeps them forever."
+            description: "Days to keep ended orders and batches, except their audit entries; 0 keeps them forever."
             type: int
           survey_hours:
             description: >-

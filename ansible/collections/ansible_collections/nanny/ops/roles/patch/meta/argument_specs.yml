@@ -8,8 +8,8 @@ argument_specs:
     description:
       - Runs the patch scripts of nanny-ops over SSH, or in containers over C(community.proxmox.proxmox_pct_remote), by
         the module M(nanny.ops.patch). No control plane takes part, and targets need no Python.
-      - Sets the fact C(patch_operation) to the result, in the format of an order of the control plane, also on failure.
-        C(patch_operation | nanny.ops.package_changes) reports the packages.
+      - Sets the fact C(patch_order) to the result, in the format of an order of the control plane, also on failure.
+        C(patch_order | nanny.ops.package_changes) reports the packages.
     options:
       patch_mode:
         description: Whether to apply updates, or only report what would change. Check mode only reports.

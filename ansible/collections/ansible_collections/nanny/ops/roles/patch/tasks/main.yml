@@ -26,7 +26,8 @@
   always:
     - name: Save the result
       ansible.builtin.set_fact:
-        patch_operation: "{{ patch_result.operation | default(patch_unknown) }}"
+        patch_order: "{{ patch_result.order | default(patch_unknown) }}"
+        patch_operation: "{{ patch_result.order | default(patch_unknown) }}" # its former name
       vars:
         patch_unknown:
           target: "{{ inventory_hostname }}"
@@ -39,7 +40,7 @@
 
     - name: Write the report
       ansible.builtin.copy:
-        content: "{{ patch_operation | to_nice_json(indent=2) }}\n"
+        content: "{{ patch_order | to_nice_json(indent=2) }}\n"
         dest: "{{ patch_report_directory }}/{{ inventory_hostname }}.json"
         mode: "0640"
       delegate_to: localhost

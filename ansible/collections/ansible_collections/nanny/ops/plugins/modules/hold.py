@@ -7,12 +7,12 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: package_exception
+module: hold
 short_description: Hold packages back, or release them
 version_added: 0.1.0
 description:
-  - An active exception holds a package back in every new order, and every result names it.
-  - Existing orders keep the exceptions that they were placed with.
+  - An active hold keeps a package at its version in every new order, and every result names it.
+  - Existing orders keep the holds that they were placed with.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -29,7 +29,7 @@ options:
     choices: [present, absent]
     default: present
   reason:
-    description: The reason for the exception. Required for O(state=present).
+    description: The reason for the hold. Required for O(state=present).
     type: str
   scope:
     description:
@@ -61,7 +61,7 @@ options:
 EXAMPLES = r"""
 ---
 - name: Hold containerd back until the fix is released
-  nanny.ops.package_exception:
+  nanny.ops.hold:
     package: containerd
     reason: 1.7.29 breaks Docker in containers
     scope: group
@@ -69,7 +69,7 @@ EXAMPLES = r"""
     expires_at: "2026-03-01T00:00:00Z"
 
 - name: Release containerd
-  nanny.ops.package_exception:
+  nanny.ops.hold:
     package: containerd
     scope: group
     tag: docker
@@ -79,7 +79,7 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 held:
-  description: The active exception; null for O(state=absent).
+  description: The active hold; null for O(state=absent).
   returned: success
   type: dict
   contains:
@@ -99,7 +99,7 @@ held:
       returned: always
       sample: true
 ended:
-  description: IDs of the exceptions that were removed or replaced.
+  description: IDs of the holds that were removed or replaced.
   returned: success
   type: list
   elements: str
@@ -126,7 +126,7 @@ DETAILS = ("reason", "expires_at")
 
 
 def work(module, plane):
-    """Add, replace or remove an exception; a new one is active before the old one is removed."""
+    """Add, replace or remove a hold; a new one is active before the old one is removed."""
     options = module.params
     place = {name: options[name] for name in SELECTORS}
     existing = [row for row in plane.every("exceptions", active=True) if place == {key: row[key] for key in SELECTORS}]
@@ -148,8 +148,8 @@ def work(module, plane):
     }
 
 
-def _matches(exception, wanted):
-    return exception["reason"] == wanted["reason"] and same_instant(exception["expires_at"], wanted["expires_at"])
+def _matches(hold, wanted):
+    return hold["reason"] == wanted["reason"] and same_instant(hold["expires_at"], wanted["expires_at"])
 
 
 def _to_diff(rows):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: operation_info
+module: order_info
 short_description: List patches and reboots
 version_added: 0.1.0
 description:
@@ -23,9 +23,10 @@ options:
     type: str
     choices: [patch, reboot]
     default: patch
-  operation_id:
+  order_id:
     description: Only this order, with all details.
     type: str
+    aliases: [operation_id]
   agent_id:
     description: Only orders for this agent.
     type: str
@@ -52,7 +53,7 @@ options:
 EXAMPLES = r"""
 ---
 - name: Get the latest failures
-  nanny.ops.operation_info:
+  nanny.ops.order_info:
     status: failed
     limit: 10
   register: failed
@@ -60,12 +61,12 @@ EXAMPLES = r"""
 
 RETURN = r"""
 ---
-operations:
+orders:
   description: The orders. A list omits their packages and reports.
   returned: success
   type: list
   elements: dict
-  contains:
+  contains: &fields
     id:
       description: Its ID.
       type: str
@@ -90,20 +91,26 @@ operations:
       description: Packages that were changed, or that a dry run would change.
       type: list
       elements: dict
-      returned: when O(operation_id) names a patch that has ended
+      returned: when O(order_id) names a patch that has ended
       sample: [{name: openssl, old_version: 3.0.14-1, version: 3.0.15-1, action: upgrade, security: true}]
     report:
       description: Further details, such as skipped packages, steps, probes and whether a restart is needed.
       type: dict
-      returned: when O(operation_id) names a patch that has ended
+      returned: when O(order_id) names a patch that has ended
       sample: {reboot_required: false}
+operations:
+  description: The former name of RV(orders).
+  returned: success
+  type: list
+  elements: dict
+  contains: *fields
 """
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 
 SPEC = {
     "kind": {"type": "str", "choices": ["patch", "reboot"], "default": "patch"},
-    "operation_id": {"type": "str"},
+    "order_id": {"type": "str", "aliases": ["operation_id"]},
     "agent_id": {"type": "str"},
     "vmid": {"type": "int"},
     "status": {
@@ -120,12 +127,16 @@ FILTERS = {"patch": ("agent_id", "vmid", "status", "outcome", "mode"), "reboot":
 def work(module, plane):
     """Return the orders that match."""
     options = module.params
-    if options["operation_id"]:
+    if options["order_id"]:
         place = "operation_id" if options["kind"] == "patch" else "reboot_id"
-        return {"changed": False, "operations": [plane.ask(options["kind"], **{place: options["operation_id"]})]}
+        return _to_result([plane.ask(options["kind"], **{place: options["order_id"]})])
     filters = {name: options[name] for name in FILTERS[options["kind"]]}
     listed = "patches" if options["kind"] == "patch" else "reboots"
-    return {"changed": False, "operations": plane.every(listed, most=options["limit"], **filters)}
+    return _to_result(plane.every(listed, most=options["limit"], **filters))
+
+
+def _to_result(orders):
+    return {"changed": False, "orders": orders, "operations": orders}
 
 
 def main():

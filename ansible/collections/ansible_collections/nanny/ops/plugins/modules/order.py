@@ -7,7 +7,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: operation
+module: order
 short_description: Patch or reboot a host or a guest
 version_added: 0.1.0
 description:
@@ -30,13 +30,14 @@ options:
   state:
     description:
       - V(present) places the order.
-      - V(cancelled) cancels the order O(operation_id) if it has not ended.
+      - V(cancelled) cancels the order O(order_id) if it has not ended.
     type: str
     choices: [present, cancelled]
     default: present
-  operation_id:
+  order_id:
     description: ID of the order, for O(state=cancelled).
     type: str
+    aliases: [operation_id]
   agent_id:
     description: ID of the node's agent. Either O(agent_id) or O(hostname) is required to place an order.
     type: str
@@ -73,7 +74,7 @@ options:
   as_shown:
     description:
       - ID of a dry run of the same target. The changes that it listed are applied, with its script and options.
-      - Deviations are listed in RV(operation.differences). Ignored in check mode.
+      - Deviations are listed in RV(order.differences). Ignored in check mode.
     type: str
   reason:
     description: The reason for a reboot.
@@ -99,7 +100,7 @@ options:
 EXAMPLES = r"""
 ---
 - name: Patch every container of the play, with a snapshot for rollback
-  nanny.ops.operation:
+  nanny.ops.order:
     agent_id: "{{ nanny.agent_id }}"
     vmid: "{{ nanny.vmid }}"
     security_only: true
@@ -113,7 +114,7 @@ EXAMPLES = r"""
   register: patched
 
 - name: Reboot the nodes that need it, one at a time
-  nanny.ops.operation:
+  nanny.ops.order:
     kind: reboot
     agent_id: "{{ nanny.agent_id }}"
     reason: new kernel
@@ -123,18 +124,18 @@ EXAMPLES = r"""
   when: nanny.restart_required
 
 - name: Cancel an order
-  nanny.ops.operation:
+  nanny.ops.order:
     state: cancelled
-    operation_id: "{{ patched.operation.id }}"
+    order_id: "{{ patched.order.id }}"
 """
 
 RETURN = r"""
 ---
-operation:
+order:
   description: The order as returned by the control plane, with its packages and report.
   returned: unless check mode skips the order
   type: dict
-  contains:
+  contains: &fields
     id:
       description: Its ID.
       type: str
@@ -172,6 +173,11 @@ operation:
       type: dict
       returned: for a patch that has ended
       sample: {reboot_required: false}
+operation:
+  description: The former name of RV(order).
+  returned: unless check mode skips the order
+  type: dict
+  contains: *fields
 
 stdout:
   description: The script's standard output.
@@ -203,7 +209,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS
 SPEC = {
     "kind": {"type": "str", "choices": ["patch", "reboot"], "default": "patch"},
     "state": {"type": "str", "choices": ["present", "cancelled"], "default": "present"},
-    "operation_id": {"type": "str"},
+    "order_id": {"type": "str", "aliases": ["operation_id"]},
     "agent_id": {"type": "str"},
     "hostname": {"type": "str"},
     "vmid": {"type": "int"},
@@ -223,13 +229,17 @@ def work(module, plane):
     agent = agent_of(plane, module.params["agent_id"], module.params["hostname"])
     rebooting = module.params["kind"] == "reboot"
     if rebooting and module.check_mode:
-        return {"changed": True, "operation": None}
+        return {"changed": True, **_returned(None)}
     place = _place_reboot if rebooting else _place_patch
-    operation = place(module, plane, agent["agent_id"])
+    order = place(module, plane, agent["agent_id"])
     if not (module.params["wait"] or module.check_mode):
-        return {"changed": True, "operation": operation}
-    known = has_ended(operation)  # placed earlier with the same idempotency_key, so nothing changes
-    return _to_result(module, plane, _wait(module, plane, operation["id"]), known)
+        return {"changed": True, **_returned(order)}
+    known = has_ended(order)  # placed earlier with the same idempotency_key, so nothing changes
+    return _to_result(module, plane, _wait(module, plane, order["id"]), known)
+
+
+def _returned(order):
+    return {"order": order, "operation": order}
 
 
 def _place_patch(module, plane, agent_id):
@@ -248,52 +258,52 @@ def _key(module):
     return module.params["idempotency_key"] or str(uuid.uuid4())
 
 
-def _get(module, plane, operation_id):
+def _get(module, plane, order_id):
     if module.params["kind"] == "reboot":
-        return plane.ask("reboot", reboot_id=operation_id)
-    return plane.ask("patch", operation_id=operation_id)
+        return plane.ask("reboot", reboot_id=order_id)
+    return plane.ask("patch", operation_id=order_id)
 
 
-def _wait(module, plane, operation_id):
+def _wait(module, plane, order_id):
     timeout = module.params["wait_timeout"]
-    operation = wait(lambda: _get(module, plane, operation_id), has_ended, timeout, plane.clock, time.sleep)
-    if not has_ended(operation):
-        msg = "After %d s the order %s is still %s. It continues; nanny.ops.operation_info shows its status."
-        module.fail_json(msg=msg % (timeout, operation_id, operation["status"]), changed=True, operation=operation)
-    return operation
+    order = wait(lambda: _get(module, plane, order_id), has_ended, timeout, plane.clock, time.sleep)
+    if not has_ended(order):
+        msg = "After %d s the order %s is still %s. It continues; nanny.ops.order_info shows its status."
+        module.fail_json(msg=msg % (timeout, order_id, order["status"]), changed=True, **_returned(order))
+    return order
 
 
-def _to_result(module, plane, operation, known):
-    done = bool(operation.get("package_list"))
-    changed = done and (operation["mode"] == "apply" or module.check_mode) if "mode" in operation else True
-    result = {"changed": changed and not known, "operation": operation}
-    if "mode" in operation:
-        result["diff"] = diff_of(operation)
-        result.update(_output(module, plane, operation["id"]))
-    if operation.get("unprotected"):
-        module.warn("The target was patched without a snapshot or backup: %s" % operation["unprotected"])
-    if operation["outcome"] not in GOOD:
-        reason = operation["explanation"] if "explanation" in operation else operation["reason"]
+def _to_result(module, plane, order, known):
+    done = bool(order.get("package_list"))
+    changed = done and (order["mode"] == "apply" or module.check_mode) if "mode" in order else True
+    result = {"changed": changed and not known, **_returned(order)}
+    if "mode" in order:
+        result["diff"] = diff_of(order)
+        result.update(_output(module, plane, order["id"]))
+    if order.get("unprotected"):
+        module.warn("The target was patched without a snapshot or backup: %s" % order["unprotected"])
+    if order["outcome"] not in GOOD:
+        reason = order["explanation"] if "explanation" in order else order["reason"]
         result["changed"] = done and not known
-        module.fail_json(msg="The order %s ended as %s. %s" % (operation["id"], operation["outcome"], reason), **result)
+        module.fail_json(msg="The order %s ended as %s. %s" % (order["id"], order["outcome"], reason), **result)
     return result
 
 
-def _output(module, plane, operation_id):
+def _output(module, plane, order_id):
     if not module.params["output"]:
         return {}
     names = ("stdout", "stderr")
-    return {name: plane.text("patch " + name, operation_id=operation_id) for name in names}
+    return {name: plane.text("patch " + name, operation_id=order_id) for name in names}
 
 
 def _cancel(module, plane):
-    operation = _get(module, plane, module.params["operation_id"])
-    changed = not has_ended(operation)
+    order = _get(module, plane, module.params["order_id"])
+    changed = not has_ended(order)
     if changed and not module.check_mode:
         name = "cancel " + module.params["kind"]
         place = "reboot_id" if module.params["kind"] == "reboot" else "operation_id"
-        operation = plane.ask(name, repeat=True, **{place: operation["id"]})
-    return {"changed": changed, "operation": operation}
+        order = plane.ask(name, repeat=True, **{place: order["id"]})
+    return {"changed": changed, **_returned(order)}
 
 
 def main():
@@ -302,7 +312,7 @@ def main():
         work,
         SPEC,
         mutually_exclusive=[("agent_id", "hostname")],
-        required_if=[("state", "present", ("agent_id", "hostname"), True), ("state", "cancelled", ("operation_id",))],
+        required_if=[("state", "present", ("agent_id", "hostname"), True), ("state", "cancelled", ("order_id",))],
     )
 
 

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: package_exception_info
+module: hold_info
 short_description: List held packages
 version_added: 0.1.0
 description:
-  - Lists exceptions, newest first.
+  - Lists holds, newest first.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -19,29 +19,29 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.INFO
 options:
   active:
-    description: Only active exceptions.
+    description: Only active holds.
     type: bool
     default: true
   package:
-    description: Only exceptions for this package.
+    description: Only holds for this package.
     type: str
 """
 
 EXAMPLES = r"""
 ---
 - name: List held packages
-  nanny.ops.package_exception_info:
+  nanny.ops.hold_info:
   register: held
 """
 
 RETURN = r"""
 ---
-exceptions:
-  description: The exceptions.
+holds:
+  description: The holds.
   returned: success
   type: list
   elements: dict
-  contains:
+  contains: &fields
     id:
       description: Its ID.
       type: str
@@ -67,6 +67,12 @@ exceptions:
       type: bool
       returned: always
       sample: true
+exceptions:
+  description: The former name of RV(holds).
+  returned: success
+  type: list
+  elements: dict
+  contains: *fields
 """
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
@@ -75,10 +81,11 @@ SPEC = {"active": {"type": "bool", "default": True}, "package": {"type": "str"}}
 
 
 def work(module, plane):
-    """Return the exceptions that match."""
+    """Return the holds that match."""
     wanted = module.params["package"]
-    exceptions = plane.every("exceptions", active=True if module.params["active"] else None)
-    return {"changed": False, "exceptions": [row for row in exceptions if not wanted or row["package"] == wanted]}
+    holds = plane.every("exceptions", active=True if module.params["active"] else None)
+    matching = [row for row in holds if not wanted or row["package"] == wanted]
+    return {"changed": False, "holds": matching, "exceptions": matching}
 
 
 def main():
