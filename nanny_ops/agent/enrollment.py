@@ -41,6 +41,7 @@ from nanny_ops.protocol.enrollment import (
     TokenAnswer,
     TokenFile,
 )
+from nanny_ops.protocol.plural import counted
 
 log = logging.getLogger(__name__)
 PATH = "/api/auth"
@@ -317,7 +318,7 @@ class DeviceFlow:
         self._notify("and enter the code")
         self._notify(f"    {started.user_code}")
         self._notify(f"or run 'nanny-ops agent approve {started.user_code}' where you are signed in.")
-        self._notify(f"The code is good for {max(1, started.expires_in // 60)} minutes.")
+        self._notify(f"The code is good for {counted(max(1, started.expires_in // 60), 'minute')}.")
 
     def _slow_down(self, refusal: Rejected) -> int:
         code = refusal.details.get("error")

@@ -145,12 +145,12 @@ class Settings(BaseModel):
     metrics_retention_hours: int = Field(48, ge=1, description="Hours to keep raw metrics.")
     event_retention_hours: int = Field(720, ge=1, description="Hours to keep events for replay.")
     output_retention_days: int = Field(
-        90, ge=0, description="Days to keep the output of scripts after an operation has ended; 0 keeps it forever."
+        90, ge=0, description="Days to keep the output of scripts after an order has ended; 0 keeps it forever."
     )
     operation_retention_days: int = Field(
         730,
         ge=0,
-        description="Days to keep ended operations and batches, except their audit entries; 0 keeps them forever.",
+        description="Days to keep ended orders and batches, except their audit entries; 0 keeps them forever.",
     )
     survey_hours: int = Field(
         24,

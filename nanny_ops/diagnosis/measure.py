@@ -1,6 +1,7 @@
 """Probes and their measures: records whose fields have types and units."""
 
 import functools
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
@@ -20,6 +21,13 @@ Values = dict[str, Value]
 ALL_TARGETS: tuple[TargetType, ...] = ("node", "container", "vm")
 MAX_TEXT = 240
 _KINDS = {bool: "boolean", int: "number", float: "number", str: "text"}
+#: A field, a noun that it counts, and a verb that agrees with that; templates are written in the plural.
+_COUNTED = re.compile(
+    r"\{(\w+)\}((?: (?!of |and )[a-z]+){0,2}?) (attempts|connections|copies|cores|descriptors|devices|entries|errors|"
+    r"faults|files|kernels|nodes|pages|periods|processes|programs|queries|releases|rows|runs|scans|sessions|times)\b"
+    r"( (?:are|were|wait)\b)?"
+)
+_VERBS = {" are": " is", " were": " was", " wait": " waits", None: ""}
 
 
 @dataclass(frozen=True)
@@ -43,7 +51,13 @@ class Probe:
 
     def render(self, template: str, values: Values) -> str:
         """Replace each ``{field}`` of a template by its value with its unit."""
+        template = _COUNTED.sub(lambda found: _singular(found) if values.get(found[1]) == 1 else found[0], template)
         return template.format_map({name: format_value(values.get(name), kind) for name, kind in self.fields.items()})
+
+
+def _singular(found: re.Match[str]) -> str:
+    noun = re.sub(r"(?<=ss)es$|s$", "", re.sub(r"ies$", "y", found[3]))
+    return f"{{{found[1]}}}{found[2]} {noun}{_VERBS[found[4]]}"
 
 
 def _kind(hint: Any) -> str:

@@ -41,7 +41,7 @@ class NoScriptForTarget(BadRequest):
 
 
 class OperationMismatch(BadRequest):
-    """The operation ID in the results differs from the one in the URL."""
+    """The order ID in the results differs from the one in the URL."""
 
     code = "operation_mismatch"
 
@@ -202,7 +202,7 @@ class Conflict(NannyError):
 
 
 class Fenced(Conflict):
-    """Another process holds the lease of this operation; only that process may report its result."""
+    """Another process holds the lease of this order; only that process may report its result."""
 
     code = "fenced"
 
@@ -230,13 +230,13 @@ class Later(NannyError):
 
 
 class TargetBusy(Later):
-    """Another operation is running on this target."""
+    """Another order is running on this target."""
 
     code = "target_busy"
 
 
 class LeaseHeld(Later):
-    """This operation was started under another claim; it is never started twice."""
+    """This order was started under another claim; it is never started twice."""
 
     code = "lease_held"
 

@@ -4,7 +4,7 @@ from nanny_ops.errors.root import NannyError
 
 
 class MachineError(NannyError):
-    """An operation on the machine failed."""
+    """A step on the machine failed."""
 
     code = "machine_error"
 

@@ -33,6 +33,7 @@ from nanny_ops.lab.mounts import remove_tree
 from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.protocol.enrollment import USER_CODE_ALPHABET, USER_CODE_LENGTH
 from nanny_ops.protocol.operation import ENDED
+from nanny_ops.protocol.plural import counted
 
 EMAIL = "admin@example.com"
 #: The nodes' policy; without one only dry runs would be allowed.
@@ -205,7 +206,10 @@ def _print_intro(lab: Lab) -> None:
     real = lab.real_vmids()
     guests = lab.cluster.list_guests()
     kinds = f"real containers {', '.join(map(str, real))}, the others simulated" if real else "all simulated"
-    _print(f"The lab's Proxmox VE {lab.plan.version} is up: {len(lab.nodes)} nodes, {len(guests)} guests ({kinds})")
+    _print(
+        f"The lab's Proxmox VE {lab.plan.version} is up: {counted(len(lab.nodes), 'node')}, "
+        f"{counted(len(guests), 'guest')} ({kinds})"
+    )
 
 
 def _enrol(stage: Stage, lab: Lab, children: Children) -> None:

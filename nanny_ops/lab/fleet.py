@@ -8,6 +8,7 @@ from nanny_ops.lab.pve.shape.node import VERSIONS
 from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.node import GIB, Node
+from nanny_ops.protocol.plural import counted
 
 #: Maximum number of guests for which each kind has its own range of 100 ids.
 FIRST_CONTAINER, FIRST_MACHINE, FIRST_MACHINE_OF_MANY = 101, 201, 100_001
@@ -37,7 +38,7 @@ class LabPlan:
             raise SettingsError(f"A lab has 1 to {MAX_NODES} nodes, not {self.nodes}.")
         if self.guests < 0 or not 0 <= self.real <= containers_of(self.guests):
             raise SettingsError(
-                f"Of {self.guests} guests {containers_of(self.guests)} are containers, not {self.real}."
+                f"Of {counted(self.guests, 'guest')} {containers_of(self.guests)} are containers, not {self.real}."
             )
         if self.version not in VERSIONS:
             raise SettingsError(f"Proxmox VE {self.version} is unknown here; say {' or '.join(VERSIONS)}.")

@@ -17,6 +17,7 @@ from nanny_ops.machine.signature import verify
 from nanny_ops.machine.target import Problem
 from nanny_ops.machine.verbs import Job, ScriptJob, VerifySignature
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, decode, script_message
 
 _SEALS = fcntl.F_SEAL_WRITE | fcntl.F_SEAL_GROW | fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_SEAL
@@ -46,9 +47,8 @@ def _check_script(script: ScriptJob | HookScript) -> Problem | None:
         return Problem(Outcome.SIGNATURE_UNCHECKED, f"{error.message} The script was not run.")
     if len(valid) >= script.threshold:
         return None
-    message = (
-        f"Only {len(valid)} of {script.threshold} signatures of the script were valid at its start; it was not run."
-    )
+    needed = counted(script.threshold, "valid signature")
+    message = f"The script had only {len(valid)} of {needed} at its start; it was not run."
     return Problem(Outcome.SIGNATURE_INVALID, message)
 
 

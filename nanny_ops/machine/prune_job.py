@@ -22,6 +22,7 @@ from nanny_ops.machine.proxmox.snapshot import Snapshot
 from nanny_ops.machine.proxmox.task import Pace, Upid
 from nanny_ops.machine.verbs import JobResult, ProxmoxAccess, PruneJob
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.prune import REASON_CAP, Doomed, Removal, RemovalOutcome
 from nanny_ops.protocol.snapshot import PREFIX, maker_of
 
@@ -134,7 +135,7 @@ class PruneRun:
         """Return the outcome of an order after all snapshots were processed."""
         removed = [removal.name for removal in self.removals if removal.outcome == "removed"]
         bad = [removal for removal in self.removals if removal.outcome in ("failed", "refused")]
-        count = f"{len(removed)} of {len(self.job.snapshots)} snapshots were removed."
+        count = f"{len(removed)} of {counted(len(self.job.snapshots), 'snapshot was', 'snapshots were')} removed."
         if bad:
             reason = " ".join(f"{removal.name}: {removal.reason}" for removal in bad)
             failed = any(removal.outcome == "failed" for removal in bad)

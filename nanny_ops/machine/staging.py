@@ -22,6 +22,7 @@ from nanny_ops.machine.update_verbs import StageUpdate, TryUpdate, UpdatePhase, 
 from nanny_ops.machine.verbs import SignatureCheck, VerifySignature
 from nanny_ops.machine.versions import NOTE, Run, Versions, find, write
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.release import (
     ARCHIVE_CAP,
     CONTENT_CAP,
@@ -114,7 +115,7 @@ def check_signatures(order: StageUpdate, verify: Callable[[VerifySignature], Sig
         if verify(VerifySignature(public_key=key, message=message, signature=raw_signature)).valid:
             valid.add(signed.public_key)
     if len(valid) < order.threshold:
-        reason = f"{len(valid)} of {order.threshold} keys have signed this release; it was not installed."
+        reason = f"The release is signed by {len(valid)} of {counted(order.threshold, 'key')}; it was not installed."
         raise refusal(reason, Outcome.SIGNATURE_INVALID)
 
 

@@ -27,6 +27,7 @@ from nanny_ops.protocol.investigation import (
     InvestigationTurn,
 )
 from nanny_ops.protocol.operation import Kind, Outcome
+from nanny_ops.protocol.plural import counted
 
 #: Limits that hold even if the control plane never ends an investigation: turns, and seconds beyond its time limit.
 MAX_TURNS, GRACE = 64, 120
@@ -105,7 +106,10 @@ class Investigate:
             async with self._slots:
                 content = msgspec.json.encode(await context.machine.do(request)).decode()
             number, turns = completion.turn, turns + 1
-        raise Refused(Outcome.TIMED_OUT, f"The control plane sent no diagnosis in time; {turns} steps were run.")
+        raise Refused(
+            Outcome.TIMED_OUT,
+            f"The control plane sent no diagnosis in time; {counted(turns, 'step was', 'steps were')} run.",
+        )
 
     async def _describe(self, record: InvestigationRecord) -> str:
         issue = f"Target: {record.target}\nIssue: {record.user_prompt}"

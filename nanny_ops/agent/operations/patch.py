@@ -22,6 +22,7 @@ from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP, PatchRecord, ResultMetadata, script_argv
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, SNAPSHOT_KEEP, Hook
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.probe import STATELESS
 
 log = logging.getLogger(__name__)
@@ -154,7 +155,7 @@ def _argv(record: PatchRecord) -> list[str]:
 
 
 def _bare(finding: Finding, error: Rejected) -> Finding:
-    lost = f" [{len(finding.packages)} packages and the outputs were refused: {error.message[:300]}]"
+    lost = f" [{counted(len(finding.packages), 'package')} and the outputs were refused: {error.message[:300]}]"
     reason = finding.reason[: REASON_CAP - len(lost)] + lost
     return replace(finding, reason=reason, packages=[], report=None, stdout_path="", stderr_path="")
 

@@ -33,7 +33,15 @@ def add_question(command: argparse.ArgumentParser) -> None:
         help="show the policy (default), or check one order.",
     )
     kinds = get_args(Kind)
-    command.add_argument("--operation", choices=kinds, default=PATCH, help="Kind of the order; patch by default.")
+    command.add_argument(
+        "--order",
+        dest="operation",
+        metavar="KIND",
+        choices=kinds,
+        default=PATCH,
+        help="Kind of the order; patch by default.",
+    )
+    command.add_argument("--operation", choices=kinds, help=argparse.SUPPRESS)  # its former name
     command.add_argument(
         "--mode", choices=("dry-run", "apply"), default="apply", help="Mode of a patch; apply by default."
     )

@@ -19,6 +19,7 @@ from nanny_ops.cli.node.status import helper_state
 from nanny_ops.errors import SpoolError
 from nanny_ops.machine import policy
 from nanny_ops.machine.frame import PROTOCOL
+from nanny_ops.protocol.plural import counted
 
 #: Seconds to wait for the running agent's write lock.
 BUSY = 20.0
@@ -35,7 +36,7 @@ def self_test(settings: Settings, dependencies: Dependencies, options: argparse.
     kept = orders(settings.state_dir / spool.NAME)
     if note := helper_note(helper_state(settings)):
         print(note, file=sys.stderr)
-    print(f"{count} modules, settings, keys, identity and {kept} orders can be read.")
+    print(f"{count} modules, settings, keys, identity and {counted(kept, 'order')} can be read.")
     return 0
 
 

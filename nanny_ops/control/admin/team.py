@@ -32,6 +32,7 @@ from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import team as wire
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Outcome, Status
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.user import Role
 
 NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
@@ -103,7 +104,8 @@ def remove(tx: Tx, person: Person, named: str, outputs: Outputs, now: datetime, 
     proxmox_store.lock(tx)
     left = team_content_store.count(tx, team.id, now)
     if remaining := {kind: left[kind] for kind in left if not purge or kind in BLOCKING_CONTENT}:
-        listed = ", ".join(f"{number} {kind if number > 1 else kind[:-1]}" for kind, number in remaining.items())
+        nouns = {"package exceptions": "hold"}  # the API keeps the former name
+        listed = ", ".join(counted(number, nouns.get(kind, kind[:-1])) for kind, number in remaining.items())
         raise Conflict(
             f"The team '{team.name}' is not empty: {listed}. {PURGE_HINT if purge else CONTENT_HINT}", content=remaining
         )

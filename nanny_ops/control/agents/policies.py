@@ -51,7 +51,7 @@ def require_allowed(
     policy = _restored(reported)
     target = "host" if vmid is None else str(vmid)
     questions = [
-        (order, policy.operations, f"operations of the kind {order}"),
+        (order, policy.operations, f"orders of the kind {order}"),
         (mode, policy.modes, f"the mode {mode}"),
         (target, policy.targets, f"the target {target}"),
         *(

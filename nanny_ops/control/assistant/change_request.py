@@ -136,7 +136,7 @@ class ChangeRequest:
             if item in named or (item.scope, item.node) in places
         ]
         if not excluded:
-            raise ValidationFailed("The exception is not among the targets, so I propose nothing.")
+            raise ValidationFailed("What you leave out is not among the targets, so I propose nothing.")
         return {"exclude": excluded}
 
     def _referent(self, facts: Facts, verb: str) -> dict[str, Any]:

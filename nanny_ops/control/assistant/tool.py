@@ -13,6 +13,7 @@ from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolInfo, ToolResult
 from nanny_ops.protocol.clock import from_seconds
 from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.plural import noun_for
 
 GUESTS, NODES, CLUSTERS = "/api/proxmox/guests", "/api/proxmox/nodes", "/api/proxmox/clusters"
 STORAGES, UPKEEP, CATALOG = "/api/proxmox/storages", "/api/upkeep", "/api/supply-catalog"
@@ -134,7 +135,7 @@ def join_first(names: Sequence[str], limit: int = MAX_NAMED) -> str:
 
 def count(number: float, noun: str) -> str:
     """Return a number with its noun."""
-    return f"{number:.10g} {noun}{'' if number == 1 else 's'}"
+    return f"{number:.10g} {noun_for(number, noun)}"
 
 
 def gib(size: float | None) -> float | None:

@@ -21,6 +21,7 @@ from nanny_ops.control.console.form import FormState
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.state import state_of
 from nanny_ops.protocol import units
+from nanny_ops.protocol.plural import noun_for
 
 NOTICE_COOKIE, THEME_COOKIE, ZONE_COOKIE = "nanny_notice", "nanny_theme", "nanny_zone"
 #: Sent by a page that updates itself.
@@ -122,6 +123,7 @@ TEMPLATES.filters.update(
     instant=display.instant,
     names=terms.names,
     number=display.number,
+    noun=noun_for,
     plural=display.plural,
     short=display.short,
     tone=display.tone,

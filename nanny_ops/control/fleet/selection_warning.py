@@ -8,6 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import DISTRIBUTION_ALIASES, Candidate
 from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.plural import counted
 
 #: The fields of a selection, with their noun and the values that a target has.
 FIELDS: dict[str, tuple[str, Callable[[Candidate], Iterable[str]]]] = {
@@ -33,7 +34,11 @@ def find(tx: Tx, team_id: str, wanted: Select, unwanted: Select, chosen: Sequenc
         for select, verb in ((wanted, "selects"), (unwanted, "excludes"))
         for field, value in _missing(select, everyone)
     ]
-    more = [f"{len(found) - MAX_NAMED} more values match nothing."] if len(found) > MAX_NAMED else []
+    more = (
+        [f"{counted(len(found) - MAX_NAMED, 'more value matches', 'more values match')} nothing."]
+        if len(found) > MAX_NAMED
+        else []
+    )
     return [_sentence(field, value, verb, everyone) for field, value, verb in found[:MAX_NAMED]] + more
 
 

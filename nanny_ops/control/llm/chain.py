@@ -15,6 +15,7 @@ from nanny_ops.control.llm.provider import Completion, Prompt, Provider, estimat
 from nanny_ops.control.llm.scripted import ScriptedProvider
 from nanny_ops.control.settings import ModelSettings
 from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited, ModelTimeout
+from nanny_ops.protocol.plural import counted
 
 log = structlog.get_logger()
 #: Further attempts after a connection error, a 5xx, or a 429 that asks for at most ``MAX_WAIT`` seconds.
@@ -61,7 +62,9 @@ class ModelChain:
     async def _call(self, circuit: _Circuit, prompt: Prompt) -> Completion:
         if circuit.failures >= BREAKER_FAILURES:
             if self._clock() < circuit.open_until:
-                raise ModelFailed(f"The model {circuit.provider.model} is paused after {circuit.failures} failures.")
+                raise ModelFailed(
+                    f"The model {circuit.provider.model} is paused after {counted(circuit.failures, 'failure')}."
+                )
             circuit.open_until = self._clock() + BREAKER_SECONDS  # only this request tests the provider
         try:
             answer = await self._retry(circuit.provider, prompt)

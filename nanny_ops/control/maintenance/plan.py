@@ -6,6 +6,7 @@ from dataclasses import replace
 from nanny_ops.control.maintenance.obstacle import PRUNE, free_memory, local_disks, obstacle, shortfall, space
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode, MaintenanceOptions, Method
+from nanny_ops.protocol.plural import counted
 
 #: Gates that the agent evaluates; one that it does not report is unknown.
 REPORTED: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
@@ -185,7 +186,9 @@ def loses_quorum(reading: ClusterReading) -> bool:
 def _quorum(reading: ClusterReading, *, rebooting: bool, allow_loss: bool) -> Gate:
     if (votes := reading.votes) is None:
         return Gate(name="quorum", reason="The node is in no cluster.")
-    count = f"Quorum needs {votes.needed} votes, and the cluster has {votes.total - votes.own} without this node"
+    count = (
+        f"Quorum needs {counted(votes.needed, 'vote')}, and the cluster has {votes.total - votes.own} without this node"
+    )
     if not loses_quorum(reading):
         spare = votes.total - votes.own >= votes.needed
         return Gate(name="quorum", state="ok" if spare else "waiting", reason=f"{count}.")
@@ -196,7 +199,7 @@ def _quorum(reading: ClusterReading, *, rebooting: bool, allow_loss: bool) -> Ga
             None: "--allow-quorum-loss needs a newer agent, which reports whether HA is in use.",
         }[reading.has_ha]
         return gate("quorum", [f"{count}; add a node or a QDevice, or patch with --reboot never.", other], "failed")
-    missing = f"Only {votes.total} of {votes.expected} votes are present."
+    missing = f"Only {votes.total} of {counted(votes.expected, 'vote')} {'is' if votes.total == 1 else 'are'} present."
     return gate("quorum", [missing] if votes.total < votes.expected else [])
 
 

@@ -28,6 +28,7 @@ from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.drain import ClusterReading, Gate
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
+from nanny_ops.protocol.plural import counted
 
 #: Steps that must start within MAX_READING_AGE after their gates have passed, and the step that evaluates these gates.
 GUARDS: dict[NodeStep, NodeStep] = {"evacuate": "check", "patch": "confirm", "reboot": "confirm"}
@@ -324,7 +325,9 @@ def _handle_window_end(run: MaintenanceRun) -> None:
 def _end(run: MaintenanceRun) -> None:
     nodes = run.progress.nodes
     left = [node for node in nodes if node.state != "done"]
-    count = f"{len(nodes) - len(left)} of {len(nodes)} nodes are {'ready' if run.dry else 'done'}."
+    count = (
+        f"{len(nodes) - len(left)} of {counted(len(nodes), 'node is', 'nodes are')} {'ready' if run.dry else 'done'}."
+    )
     if run.progress.aborted_by:
         run.end(Outcome.CANCELLED, f"Aborted by {run.progress.aborted_by}; all guests are back. {count}")
     elif left:

@@ -22,6 +22,7 @@ from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agent import BreakerState
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.plural import counted
 
 #: Outcomes that are the node's fault and not the target's: a failing package is no reason to stop other orders.
 TECHNICAL = frozenset(
@@ -81,7 +82,7 @@ def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: dateti
     if row is None or row.failures < rest.failures:
         return ""
     until = row.failed_at + rest.pause
-    reason = f"Its node failed {row.failures} times in a row, last with {row.reason}"
+    reason = f"Its node failed {counted(row.failures, 'time')} in a row, last with {row.reason}"
     if now < until:
         return f"{reason}; it is paused until {stamp(until)}, unless a user resumes it."
     return f"{reason}; another order is tried there first." if busy else ""

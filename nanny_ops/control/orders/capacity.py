@@ -18,6 +18,7 @@ from nanny_ops.control.orders.order_kind import find
 from nanny_ops.control.orders.store import capacity_store, lease_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.plural import counted
 
 DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
 VOLUME = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):")
@@ -119,8 +120,8 @@ def _full(
     ahead = len(running) + len(older) - bound
     if ahead < 0:
         return None
-    behind = f", and {len(older)} that wait came earlier" if older else ""
-    reason = f"{len(running)} patches run {where}{behind}; {bound} may run at once."
+    behind = f", and {counted(len(older), 'that waits', 'that wait')} came earlier" if older else ""
+    reason = f"{counted(len(running), 'patch runs', 'patches run')} {where}{behind}; {bound} may run at once."
     return Wait(reason, min(MAX_DELAY, BASE_DELAY + DELAY_PER_ORDER * ahead), name)
 
 

@@ -44,7 +44,7 @@ def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> 
 def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -> StoredOrder:
     """Change the state of an order and send it to its agent. Raises Conflict for an invalid transition."""
     if to not in MOVES[Status(order.status)]:
-        raise Conflict(f"The operation is {order.status}; it cannot become {to}.", status=order.status)
+        raise Conflict(f"The order is {order.status}; it cannot become {to}.", status=order.status)
     changed = {**values, "status": to.value, "updated_at": now}
     if to in ENDED:
         # A recovered order knows its end before its result arrives.
@@ -159,8 +159,8 @@ def owned(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
     if found is not None:
         return found
     if order_store.find(tx, order_id) is None:
-        raise NotFound(f"There is no operation '{order_id}'.")
-    raise Forbidden("This operation belongs to another agent.")
+        raise NotFound(f"There is no order '{order_id}'.")
+    raise Forbidden("This order belongs to another agent.")
 
 
 def count_end(counts: ProcessMetrics, order: StoredOrder) -> None:

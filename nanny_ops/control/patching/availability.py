@@ -24,6 +24,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.clock import EPOCH
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.plural import counted
 
 #: Outcomes after which a target may not be serving.
 DOWN = frozenset(
@@ -185,7 +186,7 @@ class Availability:
             return Obstacle("fault", "Its cluster has no quorum.")
         if left >= needed:
             return None
-        reason = f"A reboot would leave {left} of {total} votes, and quorum needs {needed}."
+        reason = f"A reboot would leave {left} of {counted(total, 'vote')}, and quorum needs {needed}."
         return Obstacle("permanent" if total - votes[host.node][0] < needed else "fault", reason)
 
     def _hosts(self, machine: Candidate) -> list[Candidate]:

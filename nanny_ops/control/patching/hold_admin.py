@@ -62,7 +62,7 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
         if IDENTITY(earlier) == IDENTITY(row):
             return earlier, False
     if len(active) >= MAX_HOLDS:
-        raise ValidationFailed(f"package: a team can have {MAX_HOLDS} exceptions; remove some first.", field="package")
+        raise ValidationFailed(f"package: a team can have {MAX_HOLDS} holds; remove some first.", field="package")
     hold_store.add(tx, row)
     _emit(tx, row, "create", now)
     return row, True
@@ -72,7 +72,7 @@ def visible(tx: Tx, person: Person, key: str) -> HeldPackage:
     """Return an exception of one of the person's teams. Raises NotFound."""
     found = hold_store.get(tx, key, person.teams)
     if found is None:
-        raise NotFound(f"There is no package exception '{key[:64]}'.")
+        raise NotFound(f"There is no hold '{key[:64]}'.")
     return found
 
 

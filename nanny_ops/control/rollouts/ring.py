@@ -12,6 +12,7 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.rollout import Ring
 
 ACCEPTABLE = sorted(outcome.value for outcome in set(Outcome) - DOWN)
@@ -86,7 +87,7 @@ def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -
     if ring["skipped"]:
         return ""
     if counts["failed"] > max(ring["error_budget"], ring["accepted_failed"]):
-        failed = f"{counts['failed']} of {counts.total()} targets failed"
+        failed = f"{counts['failed']} of {counted(counts.total(), 'target')} failed"
         return f"{failed} in ring {ring['name']}, whose error budget is {ring['error_budget']}."
     proved_nothing = not (counts["succeeded"] or counts["pending"] or counts["running"])
     if proved_nothing and not is_last and counts.total() > ring["accepted_failed"] + ring["accepted_missed"]:

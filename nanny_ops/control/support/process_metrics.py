@@ -25,10 +25,10 @@ class ProcessMetrics:
             "0 while the database or the data directory cannot be written.",
             registry=self.registry,
         )
-        self.operations = Counter("nanny_operations", "Operations ended.", ["kind", "outcome"], registry=self.registry)
+        self.operations = Counter("nanny_operations", "Orders ended.", ["kind", "outcome"], registry=self.registry)
         self.silences = Counter(
             "nanny_leases_lapsed",
-            "Agents that stopped reporting while they ran an operation.",
+            "Agents that stopped reporting while they ran an order.",
             ["kind"],
             registry=self.registry,
         )

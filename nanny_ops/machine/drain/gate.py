@@ -8,6 +8,7 @@ from nanny_ops.machine.drain import ceph, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, Row, describe_unexpected
 from nanny_ops.protocol.drain import Gate, GateName, Votes, gate
+from nanny_ops.protocol.plural import counted
 
 SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
 #: Tasks that a migration or reboot would disturb, that change where guests run, or that stop daemons of Ceph.
@@ -103,7 +104,7 @@ def require_node_spare(cluster: ClusterAccess, *, allow_quorum_loss: bool = Fals
     if (votes := read_votes(cluster)) is None:
         return
     if (left := votes.total - votes.own) < votes.needed:
-        loss = f"A reboot would leave {left} of {votes.expected} votes, and quorum needs {votes.needed}."
+        loss = f"A reboot would leave {left} of {counted(votes.expected, 'vote')}, and quorum needs {votes.needed}."
         if not allow_quorum_loss or votes.total < votes.expected:
             raise NoQuorum(loss)
         if ha_status.read(cluster.api).resources:

@@ -10,6 +10,7 @@ from nanny_ops.diagnosis.trace_programs import BuiltIn
 from nanny_ops.machine.ebpf.backend import MAX_KEYS, READY
 from nanny_ops.machine.ebpf.labels import Labels, printable
 from nanny_ops.protocol.diagnosis import TraceResult
+from nanny_ops.protocol.plural import counted
 
 MAX_ROWS = 200
 _MAX_TEXT = 200
@@ -27,7 +28,7 @@ def read_table(text: str, program: BuiltIn | None) -> TraceResult:
     """Return the rows of a trace, most frequent first, and what is missing. Raises ValueError."""
     output = _parse(text)
     result = _built_in(output, program) if program else _custom(output)
-    gaps = [f"{output.lost} events were lost."] if output.lost else []
+    gaps = [f"{counted(output.lost, 'event was', 'events were')} lost."] if output.lost else []
     if any(isinstance(values, dict) and len(values) >= MAX_KEYS for values in output.maps.values()):
         gaps.append(f"A map was full at {MAX_KEYS} keys; further keys were not counted.")
     if len(result.rows) > MAX_ROWS:
@@ -99,7 +100,7 @@ def _custom(output: _Output) -> TraceResult:
     rows = [row for name, values in output.maps.items() for row in _map_rows(name, values)]
     rows.sort(key=lambda row: (row["map"], -row["value"] if isinstance(row.get("value"), int) else 0))
     rows += [{"line": line, "count": repeats} for line, repeats in output.lines.most_common()]
-    return TraceResult(event_count=count, summary=f"{count} events", rows=rows, units={"count": "events"})
+    return TraceResult(event_count=count, summary=counted(count, "event"), rows=rows, units={"count": "events"})
 
 
 def _map_rows(name: str, values: Any) -> Iterator[Row]:

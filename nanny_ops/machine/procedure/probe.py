@@ -20,6 +20,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.package_list import plain
 from nanny_ops.protocol.patch_report import ProbeResult
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.probe import Probe
 
 #: Attempts until a target must be healthy after a change, and seconds between them.
@@ -57,7 +58,7 @@ def baseline(context: JobContext) -> str:
     return (
         f"Not healthy before the change: {', '.join(unhealthy)}."
         if unhealthy
-        else f"{len(results)} probes are healthy."
+        else f"{counted(len(results), 'probe is', 'probes are')} healthy."
     )
 
 

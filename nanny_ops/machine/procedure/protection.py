@@ -19,6 +19,7 @@ from nanny_ops.machine.proxmox.task import Upid
 from nanny_ops.protocol import clock
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.snapshot import description
 from nanny_ops.protocol.volume import MIN_FREE_BYTES, backup_gap
 
@@ -102,7 +103,7 @@ def release(context: JobContext, *, needless: bool) -> str:
         context.records.remove(record)
         removed += 1
         _note_removed(context, record)
-    return f"{removed} snapshots of nanny-ops were removed, {len(remaining) - removed} are kept."
+    return f"{counted(removed, 'snapshot')} of nanny-ops removed, {len(remaining) - removed} kept."
 
 
 def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list[Record]:
@@ -164,7 +165,9 @@ def _back_up(context: JobContext, pve: PveGuest) -> str:
         return recent
     if not context.plan.backup_storage:
         hours = context.plan.backup_max_age_hours
-        reason = f"There is no backup from the last {hours} hours, and the order names no storage for a new one"
+        reason = (
+            f"There is no backup from the last {counted(hours, 'hour')}, and the order names no storage for a new one"
+        )
         return _continue_unprotected(context, f"{reason} (backup_storage, --backup-storage).")
     return _create_backup(context, pve)
 

@@ -15,6 +15,7 @@ from nanny_ops.machine.proxmox import snapshot, task
 from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.proxmox.power import Guest, await_idle
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace, Upid, abort, follow
+from nanny_ops.protocol.plural import counted
 
 Mode = Literal["snapshot", "suspend", "stop"]
 #: Time limit in seconds of a backup, and of the wait for the guest's lock afterwards.
@@ -103,7 +104,7 @@ def check_limit(api: Api, guest: Guest, storage: str) -> None:
     ]
     if _max_backups(keep) and len(existing) >= _max_backups(keep):
         raise BackupLimit(
-            f"Storage {storage} keeps at most {_max_backups(keep)} backups of a guest ({keep}) "
+            f"Storage {storage} keeps at most {counted(_max_backups(keep), 'backup')} of a guest ({keep}) "
             f"and has {len(existing)}. Remove "
             "or protect one, raise the limit, or choose another storage.",
             storage=storage,

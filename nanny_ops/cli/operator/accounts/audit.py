@@ -12,6 +12,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, moment, show
 from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.plural import counted
 
 app = Noun("Who did what.")
 COLUMNS: dict[str, Column] = {
@@ -82,9 +83,9 @@ def verify(
         typer.echo(f"Entry {found.seq} {found.problem}. The {found.rows} before it are valid.")
         raise typer.Exit(BROKEN)
     if not known:
-        typer.echo(f"The {found.rows} entries are valid, but none has the hash {contains}.")
+        typer.echo(f"{counted(found.rows, 'entry is', 'entries are')} valid, but none has the hash {contains}.")
         raise typer.Exit(BROKEN)
-    typer.echo(f"{found.rows} entries are valid; the last one's hash is {found.last}.")
+    typer.echo(f"{counted(found.rows, 'entry is', 'entries are')} valid; the last one's hash is {found.last}.")
 
 
 def _format_actor(entry: dict[str, Any]) -> str:

@@ -16,6 +16,7 @@ from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, moment, sho
 from nanny_ops.cli.terminal.value_format import join_first
 from nanny_ops.protocol.enrollment import LIMITED, AgentProblem
 from nanny_ops.protocol.package_list import plain
+from nanny_ops.protocol.plural import counted
 
 app = Noun("Approve, list, update and revoke agents.")
 COLUMNS: dict[str, Column] = {
@@ -108,7 +109,7 @@ def describe_pause(agent: Mapping[str, Any]) -> str:
         return ""
     until = "until a trial order succeeds" if resting["trial"] else f"until {moment(resting['until'])} UTC"
     return (
-        f"{until}, after {resting['failures']} failures in a row, the last {resting['reason']}; "
+        f"{until}, after {counted(resting['failures'], 'failure')} in a row, the last {resting['reason']}; "
         f"'nanny-ops agent resume {agent['hostname']}' ends that"
     )
 

@@ -22,6 +22,7 @@ from nanny_ops.cli.terminal.value_format import join_first
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.playbook_run import GOOD_RUNS, PlaybookRun, RunStatus
+from nanny_ops.protocol.plural import counted
 
 app = Noun("Run playbooks on the control plane.")
 COLUMNS: dict[str, Column] = {
@@ -185,7 +186,7 @@ def confirm_all_hosts(client: Client, order: Mapping[str, Any], *, can_ask: bool
     hosts = client.playbook_scope(order).hosts
     if not hosts:
         return
-    number = "1 host" if len(hosts) == 1 else f"{len(hosts)} hosts"
+    number = counted(len(hosts), "host")
     message = f"Without --limit, '{order['playbook']}' may run on {number}: {join_first(hosts, HOSTS_SHOWN)}."
     if not (sys.stdin.isatty() and sys.stderr.isatty() if can_ask is None else can_ask):
         typer.echo(f"{message} --limit chooses hosts or groups; --yes silences this line.", err=True)
@@ -240,7 +241,7 @@ def _recap(run: PlaybookRun) -> None:
     if rows:
         print()
         show(rows, {"host": "host", **{word: word for word in HOSTS}}, as_json=False)
-    left = f" {run.left_out} events exceeded the limit and were dropped." if run.left_out else ""
+    left = f" {counted(run.left_out, 'event was', 'events were')} over the limit and dropped." if run.left_out else ""
     state = run.outcome or run.status
     when = f", {moment(run.ended_at)} UTC" if run.ended_at else ""
     typer.echo(f"{run.id}: {state}{when}. {run.reason}{left}".rstrip())

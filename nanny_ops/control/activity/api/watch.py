@@ -112,8 +112,8 @@ async def stream_playbook_run(run_id: str, follower: AsFollower) -> Response:
     response_class=Response,
     responses={
         **FLAT,
-        403: {"description": "Another agent's operation"},
-        404: {"description": "No such operation"},
+        403: {"description": "Another agent's order"},
+        404: {"description": "No such order"},
         409: {"description": "Its result is known"},
     },
 )

@@ -190,7 +190,7 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         yield Item("unknown", NODES, f"Status unknown for {plural(len(nodes), 'node')}")
     if count := guests.statuses["unknown"]:
         title = f"Status unknown for {plural(count, 'guest')}"
-        yield Item("unknown", f"{GUESTS}?status=unknown", title, "No agent reports whether they run.")
+        yield Item("unknown", f"{GUESTS}?status=unknown", title, "No agent reports the status.")
 
 
 def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
@@ -201,7 +201,7 @@ def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
         yield Item("unknown", AGENTS, f"Updates unknown for {plural(hosts, 'host')}", "There is no current check.")
     if guests.unrated:
         title = f"Unrated updates for {plural(guests.unrated, 'guest')}"
-        yield Item("unknown", f"{GUESTS}?updates=pending", title, "Their distribution does not mark security updates.")
+        yield Item("unknown", f"{GUESTS}?updates=pending", title, "The distribution does not mark security updates.")
 
 
 def _more(things: Sequence[object], tone: str, url: str, label: str) -> Iterator[Item]:

@@ -21,6 +21,7 @@ from nanny_ops.control.assistant.tool import (
 )
 from nanny_ops.control.fleet.store.proxmox_store import Cluster
 from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.plural import counted
 
 HA_ERROR_STATES = frozenset({"error", "fence", "recovery"})
 
@@ -47,7 +48,7 @@ def quorum_check(view: FleetView, args: Filter) -> ToolResult:
     figures = {"matching": sum(row["quorate"] is False for row in rows)}
     figures["unknown"] = len(rows) - good - figures["matching"]
     if len(rows) > 1:
-        summary = f"{good} of {len(rows)} clusters are known to have quorum."
+        summary = f"{good} of {counted(len(rows), 'cluster')} {'is' if good == 1 else 'are'} known to have quorum."
     elif first["quorate"] is None:
         summary = f"The quorum of {first['cluster']} is unknown: no agent reports the cluster."
     else:

@@ -69,7 +69,8 @@ def node_capacity(view: FleetView, args: CapacityQuery) -> ToolResult:
     where = known[0].ref if len(known) == 1 else f"{len(known)} nodes, most on {known[0].ref}"
     summary = (
         f"{total['free_gib']:g} of {total['memory_gib']:g} GiB of memory are free on {where}. Running guests are "
-        f"assigned {total['assigned_gib']:g} GiB, and {total['vcpus']:g} vCPUs on {total['cores']:g} cores. "
+        f"assigned {total['assigned_gib']:g} GiB, and "
+        f"{count(total['vcpus'], 'vCPU')} on {count(total['cores'], 'core')}. "
         f"Memory is overcommitted on {join_first(over) or 'no node'}."
     )
     if args.memory_gib:

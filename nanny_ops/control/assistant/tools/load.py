@@ -31,6 +31,7 @@ from nanny_ops.control.fleet.usage_summary import DaySummary, percentile
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.clock import parse_stamp
+from nanny_ops.protocol.plural import counted
 
 #: A guest is idle below these cores and bytes per second.
 IDLE_CORES, IDLE_NETWORK = 0.05, 10 * 1024
@@ -178,8 +179,8 @@ def performance_predictor(view: FleetView, args: Resize) -> ToolResult:
     ram = _saturation("memory_gib", [point["mem_max"] / GIB for point in points], memory)
     summary = (
         f"With {count(cores, 'core')} and {memory:g} GiB, {guest.ref} would be at {cpu['p95_percent']:g}% CPU and "
-        f"{ram['p95_percent']:g}% memory (95th percentile). Of {len(points)} samples, {cpu['saturated_percent']:g}% "
-        f"needed more CPU and {ram['saturated_percent']:g}% more memory."
+        f"{ram['p95_percent']:g}% memory (95th percentile). Of {counted(len(points), 'sample')}, "
+        f"{cpu['saturated_percent']:g}% needed more CPU and {ram['saturated_percent']:g}% more memory."
     )
     disk = [(parse_stamp(point["at"]).timestamp() / 86_400, point["disk"]) for point in points if point.get("disk")]
     size = args.disk_gib * GIB or guest.usage.get("maxdisk")

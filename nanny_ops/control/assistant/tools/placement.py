@@ -16,6 +16,7 @@ from nanny_ops.control.assistant.tool import GUESTS, NODES, Tool, count, extend,
 from nanny_ops.control.assistant.tools.availability import votes, votes_needed
 from nanny_ops.control.assistant.tools.capacity import ALLOCATABLE
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
+from nanny_ops.protocol.plural import counted
 
 #: Migrations that are tried to balance a cluster.
 MAX_MOVES = 30
@@ -77,7 +78,7 @@ def advanced_optimization_for_core_function(view: FleetView, args: Placement) ->
         summary = f"{_name(layout)}: no node can be emptied while keeping room for the loss of another."
         if emptied:
             summary = (
-                f"{_name(layout)}: the guests fit on {len(best.capacity)} of {len(layout.capacity)} nodes, "
+                f"{_name(layout)}: the guests fit on {len(best.capacity)} of {counted(len(layout.capacity), 'node')}, "
                 "with room for the loss of one. "
                 f"Emptying {listed(emptied)} takes {count(len(best.moves), 'migration')}."
             )

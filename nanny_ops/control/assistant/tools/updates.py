@@ -126,7 +126,7 @@ def scan_status(view: FleetView, args: Check) -> ToolResult:
 
 
 def held_packages(view: FleetView, args: Filter) -> ToolResult:
-    """List the packages that package exceptions hold back, with their reasons."""
+    """List the packages that are on hold, with their reasons."""
     active = {team: hold_store.active(view.tx, team, view.now) for team in view.person.teams}
     held: dict[Hold, list[Target]] = defaultdict(list)
     for target in args.machines(view):
@@ -138,7 +138,7 @@ def held_packages(view: FleetView, args: Filter) -> ToolResult:
         for item, targets in held.items()
     ]
     names = join_first(sorted({item.name for item in held})) or "no package"
-    summary = f"Package exceptions hold back {names}. Holds of a target's own package manager are not listed."
+    summary = f"Holds keep back {names}. Holds of a target's own package manager are not listed."
     subjects = refs(dict.fromkeys(target for targets in held.values() for target in targets))
     return ToolResult(summary=summary, rows=rows, subjects=subjects, sources=["/api/package-exceptions"])
 

@@ -16,14 +16,12 @@ from nanny_ops.protocol.recovery import KnownOrders, LostOrders, RecoveredOrder
 
 router = Router(tags=["operations"], responses=FLAT)
 ANSWERS: dict[int | str, dict[str, Any]] = {
-    403: {"description": "Another agent's operation"},
-    404: {"description": "No such operation"},
+    403: {"description": "Another agent's order"},
+    404: {"description": "No such order"},
 }
 WAITS = {
     **ANSWERS,
-    423: {
-        "description": "The target is busy, too many operations run, or another claim holds the lease; see Retry-After"
-    },
+    423: {"description": "The target is busy, too many orders run, or another claim holds the lease; see Retry-After"},
 }
 FENCED = {**ANSWERS, 409: {"description": "Another claim holds the lease"}}
 
@@ -34,7 +32,7 @@ async def list_open_operations(
 ) -> OpenOperations:
     """List the agent's open operations, oldest first; each item is a channel and a record."""
     if agent_id != agent.id:
-        raise Forbidden("An agent may only ask for its own operations.")
+        raise Forbidden("An agent may only ask for its own orders.")
     return OpenOperations(items=await control.database.read(lambda tx: lifecycle.open_for(tx, agent)))
 
 

@@ -27,7 +27,7 @@ EXAMPLES: dict[str, Any] = {
     "apply on the host": {"value": {"agent_id": "agent-123", "mode": "apply", "exclude": ["postgresql-16"]}},
 }
 CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
-    200: {"description": "The operation that the same Idempotency-Key created before", "model": PatchOperation},
+    200: {"description": "The order that the same Idempotency-Key created before", "model": PatchOperation},
     400: {"description": "No shipped script fits the target"},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such agent or script"},
@@ -38,7 +38,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 }
 MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
-    404: {"description": "No such operation"},
+    404: {"description": "No such order"},
 }
 
 

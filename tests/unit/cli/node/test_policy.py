@@ -65,7 +65,7 @@ POLICY = 'targets = ["host", 101]\noperations = ["patch", "reboot"]\ntimes = ["s
         ([], "does not let a change begin now"),
         (["--mode", "dry-run", "--target", "lxc-101"], ""),
         (["--mode", "dry-run", "--target", "102"], "the target 102"),
-        (["--operation", "reboot"], "begin now"),
+        (["--order", "reboot"], "begin now"),
         (["--operation", "reboot", "--at", "2026-11-21"], ""),
         (["--operation", "update", "--at", "2026-11-21"], "kind update"),
         (["--operation", "investigation"], "kind investigation"),

@@ -88,7 +88,7 @@ def test_stale_snapshots_go_by_age_and_count_and_strangers_stay(tmp_path: Path) 
     for name in ("nanny-old", "nanny-mid", "nanny-new", "nanny-stray", "mine"):
         play.node.snapshots[name] = {"snaptime": int(now), "description": ""}
     protection.protect(context)
-    assert "2 snapshots of nanny-ops were removed" in protection.release(context, needless=False)
+    assert "2 snapshots of nanny-ops removed" in protection.release(context, needless=False)
     assert {"nanny-new", "nanny-stray", "mine", context.journal.facts["snapshot"]} == set(play.node.snapshots)
     assert context.journal.facts["strays"] == ["nanny-stray"]
     assert "nanny-gone" not in [record.name for record in context.records.of(101)]
