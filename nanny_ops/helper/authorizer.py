@@ -39,6 +39,7 @@ from nanny_ops.machine.verbs import (
 from nanny_ops.protocol import drain, restart, rollback
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.probe import MAX_PROBES
 from nanny_ops.protocol.prune import MAX_SNAPSHOTS
 from nanny_ops.protocol.prune import MAX_TIMEOUT as LONGEST_PRUNE
@@ -296,7 +297,9 @@ class Authorizer:
             policy = self.policy()
             keys = sorted(self.keyring.trusted(policy))
             if len(keys) < policy.threshold:
-                problem = f"{len(keys)} keys are trusted, but the policy requires {policy.threshold}."
+                problem = (
+                    f"{counted(len(keys), 'key is', 'keys are')} trusted, but the policy requires {policy.threshold}."
+                )
         except (SettingsError, VerbRefused) as error:
             problem = error.message
         path = str(self.policy_file) if self.policy_file.exists() else ""
@@ -339,7 +342,7 @@ class Authorizer:
             raise _refusal(f"{error.message} It was not run.", Outcome.SIGNATURE_UNCHECKED) from error
         if len(valid) < threshold:
             outcome = Outcome.SIGNATURE_INVALID if bad else Outcome.SIGNATURE_MISSING
-            raise _refusal(f"{len(valid)} of {threshold} keys that root trusts have signed this.", outcome)
+            raise _refusal(f"This is signed by {len(valid)} of {counted(threshold, 'key')} that root trusts.", outcome)
         return list(valid.values())
 
     def _is_valid(self, signature: KeySignature, message: bytes) -> bool:

@@ -182,7 +182,7 @@ def _sorted(words: Collection[str] | None) -> list[str] | None:
 
 
 def _no_operation(operation: str) -> str:
-    return f"The local policy does not allow operations of the kind {operation}; only the owner can allow them."
+    return f"The local policy does not allow orders of the kind {operation}; only the owner can allow them."
 
 
 def _times(path: str, texts: list[str], zone: str) -> Times:

@@ -6,6 +6,7 @@ from datetime import datetime
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.clock import from_seconds, parse_stamp
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.plural import counted
 
 _WORDS = {
     "ok": "ok nothing_to_do completed done succeeded online quorate healthy active available up_to_date "
@@ -47,7 +48,7 @@ def number(value: object) -> str:
 
 def plural(count: int, noun: str) -> str:
     """Write ``1 guest`` or ``2 guests``."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+    return counted(count, noun)
 
 
 def duration(seconds: float, *, exact: bool = False) -> str:

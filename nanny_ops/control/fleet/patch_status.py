@@ -32,8 +32,8 @@ NONE_PENDING = Pending(0, 0, 0)
 AnyGuest = proxmox_store.Guest | selection_store.GuestSummary | selection_store.ListedGuest
 #: As released: programs may compare it.
 NEVER = "Nobody has looked yet."
-REVOKED = "The agent that scanned it last, on {}, was revoked; start a dry run with another one."
-SILENT = "The agent that scanned it last, on {}, is silent."
+REVOKED = "The agent that checked it last, on {}, was revoked; start a dry run with another one."
+SILENT = "The agent that checked it last, on {}, is silent."
 UNREPORTED = "No agent reports it now."
 
 
@@ -277,7 +277,7 @@ def _state(kept: Upkeep, waits: Pending, instant: datetime) -> tuple[UpkeepState
         return "unknown", kept.trouble or NEVER
     age = instant - kept.looked_at
     if age > STALE:
-        return "unknown", f"Last scanned {age.days} days ago. {kept.trouble}".strip()
+        return "unknown", f"Last checked {age.days} days ago. {kept.trouble}".strip()
     if waits.count:
         return "pending", kept.trouble
     return "unknown" if kept.is_inconclusive else "up_to_date", kept.trouble

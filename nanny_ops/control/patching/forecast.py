@@ -37,6 +37,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsErro
 from nanny_ops.protocol import times
 from nanny_ops.protocol.feature import BACKUP_FALLBACK, RESTART_SERVICES
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
+from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.policy import JobToken, PolicyReport
 
 #: Warnings in a list.
@@ -101,7 +102,9 @@ class Forecast:
             for text in filter(None, (outlook.gap, *outlook.warnings)):
                 names[text].append(machine.name)
         lines = [f"{join_names(targets)}: {text}" for text, targets in names.items()]
-        return lines[:MAX_WARNINGS] + [f"{len(lines) - MAX_WARNINGS} more warnings."] * (len(lines) > MAX_WARNINGS)
+        return lines[:MAX_WARNINGS] + [f"{counted(len(lines) - MAX_WARNINGS, 'more warning')}."] * (
+            len(lines) > MAX_WARNINGS
+        )
 
     def of(self, machine: Candidate) -> Outlook:
         """Return the outlook of one of the targets."""

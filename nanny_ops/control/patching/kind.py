@@ -67,7 +67,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     """Patches of hosts and guests. Their results come with outputs; see ``result.py``."""
 
     name = "patch"
-    noun = "patch operation"
+    noun = "patch order"
     request, result, response = PatchRequest, ResultMetadata, PatchOperation
     channel = PATCH_OPERATIONS
     lifetime = timedelta(seconds=DEFAULT_EXPIRY)
@@ -197,9 +197,7 @@ def release(tx: Tx, person: Person, order_id: str, now: datetime) -> StoredOrder
     order = order_service.get(tx, person, order_id, KIND.name)
     person.require(order.team_id, "operator", "patch")
     if Status(order.status) not in ENDED:
-        raise Conflict(
-            f"The operation is {order.status}; cancel it before its target is released.", status=order.status
-        )
+        raise Conflict(f"The order is {order.status}; cancel it before its target is released.", status=order.status)
     if order.held_until is None:
         return order
     leases.release(tx, order, now)

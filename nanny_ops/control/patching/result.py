@@ -61,7 +61,7 @@ def expected(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
     """Return the agent's patch order. Raises NotFound, or Forbidden for another agent's."""
     order = with_script(tx, agent, order_id)
     if order.kind != "patch":
-        raise NotFound(f"There is no patch operation '{order_id}'.")
+        raise NotFound(f"There is no patch order '{order_id}'.")
     return order
 
 
@@ -80,7 +80,7 @@ def report_steps(tx: Tx, agent: HostAgent, order_id: str, steps: Sequence[Step],
     """
     order = expected(tx, agent, order_id)
     if order.result is not None:
-        raise Conflict(f"The operation is {order.status}.", status=order.status)
+        raise Conflict(f"The order is {order.status}.", status=order.status)
     _emit_steps(tx, order, steps, _step_outcomes(tx, order), now)
 
 
@@ -165,7 +165,7 @@ def ingest(
     if held is not None or (to not in MOVES[Status(order.status)] and to != order.status):
         log.warning("second result", operation=order.id, held=order.outcome, refused=outcome)
         _release_target(tx, order, metadata, now)
-        return Ingested(order, f"The operation has ended as {order.status}; its first result is kept.", False)
+        return Ingested(order, f"The order has ended as {order.status}; its first result is kept.", False)
     _emit_rest(tx, order, metadata.report, outputs, now)
     kept = _kept(order, metadata, receipt)
     if cause := _cleaned(unprotected.cause_in(order, metadata, outcome)):

@@ -22,12 +22,12 @@ EXAMPLES: dict[str, Any] = {
     },
 }
 EXISTING = {
-    "description": "The exception that exists with the same package, scope, reason and end",
+    "description": "The hold that exists with the same package, scope, reason and end",
     "model": PackageException,
 }
 MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
-    404: {"description": "No such exception, agent or guest"},
+    404: {"description": "No such hold, agent or guest"},
 }
 
 

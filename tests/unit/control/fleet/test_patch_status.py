@@ -103,7 +103,7 @@ def test_old_knowledge_is_unknown_again(results: Results) -> None:
     results.end(outcome="nothing_to_do")
     results.now += timedelta(days=8)
     row = results.rows()["web1"]
-    assert (row.state, row.why) == ("unknown", "Last scanned 8 days ago.")
+    assert (row.state, row.why) == ("unknown", "Last checked 8 days ago.")
 
 
 def test_a_look_that_failed_takes_nothing_away_and_says_why(results: Results) -> None:
@@ -131,7 +131,7 @@ def test_what_only_a_revoked_agent_knew_is_unknown(results: Results) -> None:
     for name in ("web1", "web2"):
         row = results.rows()[name]
         assert (row.state, row.pending, row.security, row.looked_at) == ("unknown", None, None, None)
-        assert row.why.startswith("The agent that scanned it last, on pve1, was revoked")
+        assert row.why.startswith("The agent that checked it last, on pve1, was revoked")
     known = results.database.read_now(lambda tx: selection_store.pending(tx, [TEAM]))
     assert ("c1", "lxc:100") not in known, "an order for what has security updates names it as unknown"
     found = results.database.read_now(
