@@ -22,7 +22,7 @@ RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"
 LAYOUT_RULES = [
     "color-contrast", "link-in-text-block", "target-size", "scrollable-region-focusable", "button-name", "link-name",
 ]  # fmt: skip
-NO_PAGE = r"\.(csv|json)$|/(live|static/.*|sign-in|{path:path})$"
+NO_PAGE = r"\.(csv|json)$|/(live|static/.*|sign-in.*|{path:path})$"
 #: Addresses of pages, and those that :func:`check_page` has seen in this process.
 PAGES = [route for route in CONSOLE_ROUTES if "GET" in route.methods and not re.search(NO_PAGE, route.path)]
 CHECKED: set[str] = set()

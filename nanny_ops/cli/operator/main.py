@@ -99,7 +99,6 @@ EVERYDAY: dict[str, dict[str, str]] = {
         "report": "What the last patch night has done.",
         "updates": "Pending updates of hosts and guests.",
         "guest list": "Containers and virtual machines.",
-        "order list": "What was done, and how it ended.",
     },
     "Patch": {
         "patch GUEST": "Patch one guest now, with a rollback.",

@@ -97,3 +97,8 @@ def test_a_halted_rollout_is_not_running(console: TestClient, fleet: TestClient)
     last_day = console.get("/console").text.partition("Last 24 hours")[2]
     assert (last_day.count("halted") >= 2, "running" in last_day) == (True, False)
     assert 'bad">halted' in console.get("/console/orders").text
+
+
+def test_one_guest_is_not_guests(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(place_patch(fleet), "openssl")
+    assert "<strong>1</strong> <small>guest affected</small>" in console.get("/console").text
