@@ -1,7 +1,7 @@
 """The text of a report: first what needs a person, then each target, what is pending, and the next run."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, tzinfo
 
@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.patching import hold_proposal
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.results import TONES
@@ -68,7 +69,8 @@ def build(tx: Tx, subject: Subject, now: datetime, children: Sequence[Child] | N
     targets = sorted(results.of_subject(tx, subject, children), key=lambda item: (-len(item.security), item.name))
     status, zone = _status(tx, subject.team_id, now), _zone(tx, subject)
     stops = list(_stops(subject))
-    attention = [*stops, *_problems(targets), *_duties(targets, status)]
+    proposed = {hold.order_id for hold in hold_proposal.find(tx, [subject.team_id], now)}
+    attention = [*stops, *_problems(targets, proposed), *_duties(targets, status)]
     sections = {
         ATTENTION: attention,
         "Patched": [_changed(item) for item in targets if item.result in _CHANGED],
@@ -142,9 +144,12 @@ def _lead(subject: Subject, children: Sequence[Child], attention: Sequence[Repor
         period += ", still running"
     elif end is not None and (until := wording.local(end, zone)) != period:
         period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"
-    verdict = f"{counted(len(attention), 'thing needs', 'things need')} a person." if attention else "All is well."
+    verdict = (
+        f"{counted(len(attention), 'thing needs', 'things need')} a person." if attention else "Nothing needs a person."
+    )
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
-    return f"{period}. {verdict} {note}"
+    remains = "Work remains." if subject.parent is not None and subject.parent.status in OPEN else ""
+    return f"{period}. {verdict} {remains} {note}"
 
 
 def _stops(subject: Subject) -> Iterator[ReportItem]:
@@ -169,8 +174,8 @@ def _stops(subject: Subject) -> Iterator[ReportItem]:
             yield ReportItem(name="Guests are not back", tone="bad", lines=lines, path=path)
 
 
-def _problems(targets: Sequence[ReportTarget]) -> Iterator[ReportItem]:
-    """Yield the targets that have failed or were left out, the worst first."""
+def _problems(targets: Sequence[ReportTarget], proposed: Collection[str]) -> Iterator[ReportItem]:
+    """Yield what has failed or was left out, the worst first; ``proposed`` are orders with a proposed hold."""
     troubled = [item for item in targets if TONES[item.result] in {"bad", "warn"}]
     for item in sorted(troubled, key=lambda item: (item.result == "rolled back", TONES[item.result] != "bad")):
         outcome = None if item.outcome in GOOD else _OUTCOMES.get(item.outcome)
@@ -178,6 +183,8 @@ def _problems(targets: Sequence[ReportTarget]) -> Iterator[ReportItem]:
         lines = [item.reason or (outcome.meaning if outcome else ""), *(f"Undone: {line}" for line in undone)]
         lines += [f"It has no snapshot or backup: {item.unprotected}"] * bool(item.unprotected)
         advice = outcome.remedy.replace("ORDER", item.order_id).replace("`", "'") if outcome else ""
+        if item.order_id in proposed:
+            advice += " Other guests would get the same versions; see 'nanny-ops hold proposals'."
         yield replace(_item(item, *lines), advice=advice)
 
 
@@ -220,27 +227,29 @@ def _checked(item: ReportTarget) -> ReportItem:
 def _pending(targets: Sequence[ReportTarget], status: Status) -> list[ReportItem]:
     """Return what waits or is unknown on the targets, and the security updates of the rest of the team."""
     rows = [(item, status.get((item.target, item.name))) for item in targets]
-    found = [
-        ReportItem(
-            name=item.name,
-            place=_place(item),
-            status="unknown" if row.state == "unknown" else "security updates" if row.security else "updates",
-            tone="warn" if row.security else "plain",
-            lines=[_numbers(row), row.why if TONES[item.result] == "ok" or not row.pending else ""],
-            path=_page(row),
-        )
-        for item, row in rows
-        if row and row.state != "up_to_date" and item.result != "checked"
-    ]
+    found = [left for item, row in rows if row and item.result != "checked" and (left := _left(item, row))]
     found.sort(key=lambda item: item.tone != "warn")
     own = {_page(row) for _, row in rows if row}
     others = {_page(row): row for row in status.values() if row.security and _page(row) not in own}
     return [_waiting(list(others.values()), "outside this report"), *found] if others else found
 
 
-def _numbers(row: UpkeepRow) -> str:
-    security = f", of which {counted(row.security, 'is a security fix', 'are security fixes')}" if row.security else ""
-    return f"{counted(row.pending, 'update')}{security}." if row.pending else ""
+def _left(item: ReportTarget, row: UpkeepRow) -> ReportItem | None:
+    pending, security = row.pending, row.security
+    if pending is None and item.result == "rolled back":  # without a check, only its patch has seen the updates
+        pending, security = len(item.security) + len(item.others), len(item.security)
+    if row.state == "up_to_date" or (item.result == "skipped" and not pending):
+        return None
+    fixes = f", with {counted(security, 'security fix')}" if security else ""
+    numbers = f"{counted(pending, 'update')}{fixes}." if pending else "Its updates are not known."
+    return ReportItem(
+        name=item.name,
+        place=_place(item),
+        status="security updates" if security else "updates" if pending else "unknown",
+        tone="warn" if security else "plain",
+        lines=[numbers, row.why if TONES[item.result] == "ok" else ""],  # else it repeats the reason of the failure
+        path=_page(row),
+    )
 
 
 def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:

@@ -118,7 +118,8 @@ def _left_out(tx: Tx, subject: Subject, known: set[tuple[str, str]]) -> list[Rep
         return []
     return [
         ReportTarget(
-            **{name: item[name] for name in ("name", "target", "node", "reason")},
+            **{name: item[name] for name in ("name", "target", "node")},
+            reason=f"{item['reason'].partition(';')[0].rstrip('.')}." if item["why"] == "stopped" else item["reason"],
             result="skipped" if item["why"] in _INTENDED else "refused" if item["why"] == "refused" else "left out",
         )
         for item in rollout_store.get_plan(tx, subject.parent.id)[1]

@@ -68,7 +68,7 @@ def run_of_parent(tx: Tx, schedule_id: str, order_id: str, at: datetime) -> Run 
 
 def run_of_offline_order(tx: Tx, order_id: str) -> Run | None:
     """Find the run of an order that an agent holds in its schedule."""
-    held = tx.connection.execute(select(offline_orders.c["schedule_id", "occurrence"]).filter_by(id=order_id)).first()
+    held = tx.connection.execute(select(*offline_orders.c["schedule_id", "occurrence"]).filter_by(id=order_id)).first()
     runs = schedule_runs.c
     return None if held is None else _newest_run(tx, runs.schedule_id == held[0], runs.occurrence == held[1])
 
@@ -132,7 +132,7 @@ def changes(tx: Tx, order_ids: Collection[str]) -> dict[str, list[Change]]:
 
 def details(tx: Tx, order_ids: Collection[str]) -> dict[str, dict[str, Any]]:
     """Return what patches report beside their packages."""
-    query = select(patch_reports.c["operation_id", "body"])
+    query = select(*patch_reports.c["operation_id", "body"])
     return {
         row.operation_id: row.body
         for chunk in chunks(sorted(order_ids))

@@ -79,7 +79,7 @@ def _orders(server: Server, team_id: str, person: httpx.Client) -> dict[str, str
     while not (drains := person.get("/api/orders", params=query).raise_for_status().json()["items"]):
         assert time.monotonic() < deadline, "the maintenance ordered no drain"
         time.sleep(0.1)
-    return {**ids, "drain_id": drains[0]["id"]}
+    return {**ids, "drain_id": drains[0]["id"], "report_id": ids["rollout_id"]}
 
 
 def ids_for(path: str, ids: dict[str, str]) -> dict[str, str]:

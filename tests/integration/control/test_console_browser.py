@@ -31,6 +31,9 @@ WITHOUT_TEXTS = {
             "batches",
             "new-schedule",
             "new-window",
+            "notifications",
+            "notifications/new",
+            "notifications/{target}",
             "playbooks",
             "playbooks/{name}",
             "search",
@@ -207,6 +210,7 @@ def fill_definitions(api: httpx.Client) -> None:
         "schedules": {"name": name, "description": text, "window": name, **terms},
         "rollouts": {"name": name, "rings": [{"name": name, "percent": 50}], **terms},
         "scripts": {"name": "mine", "description": text, "content": f"#!/bin/sh\n# {HOSTILE}\n"},
+        "notifications": {"name": "hook", "url": f"{api.base_url}/nothing", "enabled": False},
         "tokens": {"name": name, "scopes": ["read"]},
         "users": {
             "email": "a@example.com",

@@ -19,7 +19,7 @@ from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.integration.control.test_cli_notification import wait_for
 from tests.support.console import PHONE, SCREENSHOTS, OpenConsole, check_page, fits
 from tests.support.tiers import is_full
-from tests.unit.control.schedules.site import HOUR, ScheduledFleet, window_request
+from tests.unit.control.schedules.site import ScheduledFleet, window_request
 
 MARKUP = "<img src=x onerror=alert(1)>"
 USER, PASSWORD = "nanny@example.com", "p@ss: /?#&%41+"
@@ -35,10 +35,10 @@ def server(tmp_path: Path) -> Iterator[Server]:
 
 
 def play_night(server: Server) -> None:
-    """Simulate a night that began three hours ago, while the control plane is stopped."""
+    """Simulate a night that began some minutes ago, while the control plane is stopped."""
     server.stop()
     database = open_database(server.settings)
-    night = ScheduledFleet(database, now() - timedelta(hours=3, minutes=5))
+    night = ScheduledFleet(database, now() - timedelta(minutes=8))
     night.add_cluster("lab", ["pve1", "pve2"], GUESTS)
     night.report("old", status="stopped")
     night.machines["wiki"].packages |= {"nginx": "1.22.1-9", "php8.2-fpm": "8.2.29-1", "tzdata": "2026b"}
@@ -46,11 +46,11 @@ def play_night(server: Server) -> None:
     night.machines["shop"].outcome = "rolled_back"
     night.machines["files"].protection = Protection(why_not="The bind mount mp0 prevents a snapshot.")
     night.machines["dns"].outcome, night.machines["dns"].packages = "nothing_to_do", {}
-    start = night.now + timedelta(minutes=5)
+    start = night.now + timedelta(minutes=1)
     night.call(window_service.create, window_request(cron=f"{start.minute} {start.hour} * * *"))
     terms = {"policy": {"mode": "apply", "protect": "prefer-snapshot"}, "reboot": "if-required", "all": True}
     night.add(name="weekly", select={}, rings=[{"max_failures": 1}], **terms)
-    night.run(HOUR)
+    night.run(450)
     database.close()
     server.start()
 
@@ -60,6 +60,7 @@ def add_mail(page: Page, mailbox: Mailbox) -> None:
     page.get_by_role("link", name="Add a notification").click()
     page.get_by_label("Send to").fill("ops@example.com")
     page.get_by_label("Mail server").fill(f"127.0.0.1:{mailbox.port}")
+    page.get_by_label("Team", exact=True).select_option(label="default")
     page.get_by_label("User", exact=True).fill(USER)
     page.get_by_role("button", name="Add and send a test").click()
     expect(page.locator("small.error")).to_contain_text("give both user and password")
@@ -94,7 +95,11 @@ def test_from_a_mail_address_to_the_report(
     reader.set_content(mail.get_body(("html",)).get_content())
     if is_full():
         reader.screenshot(path=SCREENSHOTS / "report-mail.png", full_page=True)
-    assert (reader.locator("img").count(), reader.get_by_text(MARKUP).count(), fits(reader)) == (0, 1, True)
+    assert (reader.locator("img").count(), reader.get_by_text(MARKUP).first.is_visible(), fits(reader)) == (
+        0,
+        True,
+        True,
+    )
     links = [link.get_attribute("href") for link in reader.get_by_role("link").all()]
     assert [link for link in links if not page.request.get(link).ok] == []
 

@@ -47,17 +47,17 @@ LOG_COLUMNS: dict[str, Column] = {
     "error": "error",
 }
 Name = Annotated[str, typer.Argument(help="The target's name.")]
-UrlFile = Annotated[Path | None, typer.Option(help="File with the Apprise or webhook URL; - to type or pipe it.")]
-SecretFile = Annotated[Path | None, typer.Option(help="File with the secret that signs a webhook.")]
-Rules = Annotated[list[str] | None, typer.Option("--rule", help="report, failures, changes or all; repeatable.")]
-Events = Annotated[list[str] | None, typer.Option("--event", help="Only such events, as 'rollout.*'; repeatable.")]
+UrlFile = Annotated[Path | None, typer.Option(help="File with a URL; - to type or pipe it.")]
+SecretFile = Annotated[Path | None, typer.Option(help="File with a webhook's signing secret.")]
+Rules = Annotated[list[str] | None, typer.Option("--rule", help="report, failures, changes, all; repeatable.")]
+Events = Annotated[list[str] | None, typer.Option("--event", help="Only events like 'rollout.*'; repeatable.")]
 
-Mail = Annotated[list[str] | None, typer.Option("--mail", help="Send mail to this address; repeatable.")]
-Server = Annotated[str, typer.Option(help="SMTP server as HOST or HOST:PORT; by default localhost:25.")]
-User = Annotated[str, typer.Option(help="User at the SMTP server; its password is asked for.")]
-PasswordFile = Annotated[Path | None, typer.Option(help="File with that password; - to type or pipe it.")]
-Sender = Annotated[str, typer.Option("--from", help="Sender's address; by default the user, or the recipient.")]
-Security = Annotated[str, typer.Option(help="starttls, tls or none; by default it follows from server and port.")]
+Mail = Annotated[list[str] | None, typer.Option("--mail", help="Mail to this address; repeatable.")]
+Server = Annotated[str, typer.Option(help="SMTP server, HOST[:PORT]; else localhost.")]
+User = Annotated[str, typer.Option(help="Its user; the password is asked for.")]
+PasswordFile = Annotated[Path | None, typer.Option(help="File with that password.")]
+Sender = Annotated[str, typer.Option("--from", help="Sender; else the user or the recipient.")]
+Security = Annotated[str, typer.Option(help="starttls, tls or none; else by the port.")]
 
 
 @app.command("add")
@@ -75,7 +75,7 @@ def add(
     secret_file: SecretFile = None,
     as_json: AsJson = False,
 ) -> None:
-    """Add a target. With --mail it gets the report and failures; with a URL, which is asked for, failures."""
+    """Add a mail address (report, failures), or a URL that is asked for (failures)."""
     if "://" in name:
         raise SettingsError("Give a name, such as on-call; the URL is asked for, or read from --url-file.")
     account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
@@ -117,7 +117,7 @@ def change(
     enabled: Annotated[bool | None, typer.Option("--enable/--disable", help="A disabled target misses events.")] = None,
     as_json: AsJson = False,
 ) -> None:
-    """Change a target; omitted options keep their values, but --mail replaces the whole mail account."""
+    """Change what is given; --mail replaces the whole mail account."""
     account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
     if mail and not server:
         raise SettingsError("--mail replaces the whole mail account; give --server again, and --user if it has one.")

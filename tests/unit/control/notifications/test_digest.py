@@ -45,7 +45,7 @@ def test_it_says_what_needs_a_person_and_then_what_was_done(site: Site, night: S
         "- shop (container 103 on pve2): patched unprotected\n  Its storage has no snapshots.",
         "- web1 (container 100 on pve1): patched\n  1 security fix: openssl 3.0.2\n  1 other update: bash\n  Rebooted.",
         "- off (container 104 on pve2): skipped\n  It is stopped",
-        "STILL PENDING",
+        "STILL PENDING\n- web2 (container 101 on pve1): security updates\n  1 update, with 1 security fix.",
         "Next night: Sun 1 Feb, 04:00 CET",
     ]
     places = [report["body"].index(text) for text in expected]
@@ -96,6 +96,14 @@ def test_a_halt_is_reported_at_once_and_in_each_night_that_it_blocks(site: Site,
     halted, blocked = watch(site, night, 3 * HOUR, DAY)
     assert halted["title"] == "web halted: 1 rolled back, 1 not started"
     assert (blocked["title"].partition(":")[0], blocked["severity"]) == ("web blocked", "failure")
+
+
+def test_a_rollback_points_to_the_hold_that_would_spare_the_others(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.start(policy={"mode": "dry-run"})
+    night.machines["web1"].outcome = "rolled_back"
+    night.add(rings=[{"names": ["web1"]}])
+    assert "'nanny-ops hold proposals'" in " ".join(watch(site, night, HOUR + 300)[-1]["body"].split())
 
 
 def test_a_missed_night_and_one_without_work_have_a_report(site: Site, night: ScheduledFleet) -> None:
