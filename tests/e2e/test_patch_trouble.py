@@ -29,6 +29,19 @@ until { read answer </dev/tty; } 2>/dev/null || [ -e /root/answer ]; do sleep 0.
 kill $!
 """
 LIST = """echo '[{"name":"app","version":"2"}]'"""
+#: A service whose program is replaced while it runs, and which cannot start again.
+PICKY = """cp /bin/sleep /usr/bin/picky
+cat >/etc/init.d/picky <<'END'
+#!/bin/sh
+[ "$1" = status ] || { kill "$(cat /run/picky.pid)"; exit 1; }
+kill -0 "$(cat /run/picky.pid)"
+END
+chmod +x /etc/init.d/picky
+setsid picky 999 </dev/null >/dev/null 2>&1 &
+echo $! >/run/picky.pid
+until grep -q picky /proc/$!/maps; do sleep 0.1; done
+cp /bin/sleep /usr/bin/picky.new; mv /usr/bin/picky.new /usr/bin/picky
+"""
 #: Seconds of the order whose script falls silent; a quarter of them is a silence.
 TIME = 30
 
@@ -113,6 +126,14 @@ def test_a_package_run_by_somebody_else_is_named_and_left_alone(site: Site) -> N
     assert site.inside(vmid, "cat", f"/proc/{holder['pid']}/comm").stdout == b"dpkg\n"
     (root / "release").touch()
     assert site.execute(mode="dry-run", lock_timeout_seconds=60)["outcome"] in ("ok", "nothing_to_do")
+
+
+def test_a_service_that_does_not_survive_its_restart_rolls_the_guest_back(site: Site) -> None:
+    site.inside(site.post.vmid, "sh", "-c", PICKY)
+    operation = site.execute(restart_services=True, protect="require-snapshot", exclude=["*"])
+    assert operation["outcome"] == "rolled_back", operation
+    assert "Not running after the restart: picky." in operation["reason"]
+    assert site.rows("/api/upkeep", restart=True) == []
 
 
 @pytest.mark.rows("F5", "F6", "F16")

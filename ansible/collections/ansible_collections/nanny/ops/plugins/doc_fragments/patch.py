@@ -66,6 +66,13 @@ options:
   start_stopped:
     description: Start a stopped guest for the patch, and stop it afterwards.
     type: bool
+  restart_services:
+    description: Restart the services that still use replaced files, before the post hooks and the probes.
+    type: bool
+  restart_except:
+    description: Services that are not restarted, by name or by a pattern such as V(postgresql*).
+    type: list
+    elements: str
   bake_seconds:
     description: Seconds to wait after the script before the probes run.
     type: int

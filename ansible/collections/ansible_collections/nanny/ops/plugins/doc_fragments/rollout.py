@@ -132,6 +132,21 @@ options:
   approvers:
     description: The number of users who must approve the plan, at most 2.
     type: int
+  versions:
+    description: With V(tested), later rings install the versions that the first ring got.
+    type: str
+    choices: [newest, tested]
+  if_gone:
+    description: What happens if a tested version is not offered any more.
+    type: str
+    choices: [skip, halt, install]
+  if_untested:
+    description: What happens if a target needs a package that no canary has.
+    type: str
+    choices: [skip, halt, install]
+  min_age_hours:
+    description: Hours since a check first saw a version until it is installed; fixes of exploited holes do not wait.
+    type: int
   approval_hours:
     description: Hours until a request for approval expires.
     type: int

@@ -36,6 +36,8 @@ ORDER = (
     "snapshot_keep",
     "snapshot_max_age_hours",
     "start_stopped",
+    "restart_services",
+    "restart_except",
     "bake_seconds",
     "hooks",
     "probes",
@@ -65,6 +67,10 @@ ROLLOUT_TERMS = (
     "approval_hours",
     "wait_seconds",
     "reboot_timeout_seconds",
+    "versions",
+    "if_gone",
+    "if_untested",
+    "min_age_hours",
 )
 SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_TERMS)
 #: The own window of a schedule, and all that is sent for a schedule.

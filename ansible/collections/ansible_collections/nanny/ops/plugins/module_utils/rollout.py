@@ -33,6 +33,9 @@ ROLLOUT_SPEC = {
     "reboot": {"type": "str", "choices": ["never", "if-required", "always"]},
     "rings": {"type": "list", "elements": "dict", "options": RING},
     "service_tags": WORDS,
+    "versions": {"type": "str", "choices": ["newest", "tested"]},
+    **dict.fromkeys(("if_gone", "if_untested"), {"type": "str", "choices": ["skip", "halt", "install"]}),
+    "min_age_hours": NUMBER,
 }
 
 

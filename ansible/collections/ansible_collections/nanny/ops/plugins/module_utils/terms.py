@@ -52,6 +52,8 @@ TERMS = {
     "snapshot_keep": {"type": "int"},
     "snapshot_max_age_hours": {"type": "int"},
     "start_stopped": {"type": "bool"},
+    "restart_services": {"type": "bool"},
+    "restart_except": {"type": "list", "elements": "str"},
     "bake_seconds": {"type": "int"},
     "hooks": {"type": "list", "elements": "dict", "options": HOOK},
     "probes": {"type": "list", "elements": "dict", "options": PROBE},
