@@ -171,7 +171,7 @@ def ingest(
     if cause := _cleaned(unprotected.cause_in(order, metadata, outcome)):
         kept["unprotected"], reason = cause, f"{reason} {unprotected.WORDS}: {cause}".strip()
     changes = [_plain(change) for change in metadata.package_list]
-    found = status_update.remember_installed(tx, order, metadata.report, now)
+    found = status_update.remember_installed(tx, order, metadata, now)
     found = offered.remember(tx, order, changes, found, now)
     reason = f"{reason} {offered.describe_limit(order, found)}".strip()
     ended = _end(tx, order, to, metadata, now, result=kept, outcome=outcome.value, reason=reason, silent_at=None)

@@ -13,10 +13,13 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport
 
 #: Keys of a report that are stored.
 RESTART_FIELDS = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest")
+#: Outcomes of a patch that may have changed packages without listing them.
+UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGET_LOST, Outcome.BAD_OUTPUT)
 #: The key that makes a check due at once, until one has been tried.
 CHECK_DUE = "check_due"
 #: The maximum length of each list among them.
@@ -42,18 +45,18 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     _emit_restart(tx, order, before, after, now)
 
 
-def remember_installed(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> PatchReport | None:
+def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now: datetime) -> PatchReport | None:
     """Store the packages that an order has found on its target, and return its report without their list.
 
     After a rollback the target has its earlier packages again. They are unknown after a change that reports none.
     """
-    before = _before(tx, order)
+    before, report = _before(tx, order), metadata.report
     found = before.body.get(installed.KEY)
     if report is not None and report.rolled_back:
         found = found and found | {"stale": {}}
     elif report is not None and report.installed is not None:
         found = installed.after_order(tx, before, report, order.id, now)
-    elif order.spec.mode == "apply" and (report is None or report.system is not None):  # its script has begun
+    elif order.spec.mode == "apply" and (metadata.package_list or metadata.outcome in UNLISTED):
         found = None
     if found != before.body.get(installed.KEY):
         patch_status_store.put(tx, replace(before, body={**before.body, installed.KEY: found}))

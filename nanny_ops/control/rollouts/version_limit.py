@@ -9,6 +9,7 @@ from nanny_ops.control.fleet import installed
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import script_support
 from nanny_ops.control.patching.spec import PatchSpec
@@ -41,7 +42,7 @@ def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> t
     if script_support.obstacle(machine.agent, scripts.named(run.tx, child.script_id or "", [child.team_id]), VERSIONS):
         return child, False  # the plan has said so
     found = _installed(run, target)
-    if found is None and CHECK not in target.orders and (request.min_age_hours or _tested(run)):
+    if found is None and not _was_checked(run, target) and (request.min_age_hours or _tested(run)):
         check = {"mode": "dry-run", "protect": "none", "only": [], "security_only": False}
         return replace(child, request=child.request | check), True
     pending = {row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)}
@@ -80,6 +81,11 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
 
 def _follows_canary(run: Run) -> bool:
     return run.request.versions == "tested" and run.request.policy.mode == "apply" and run.progress.ring > 0
+
+
+def _was_checked(run: Run, target: Target) -> bool:
+    check = order_store.find(run.tx, target.orders[CHECK]) if CHECK in target.orders else None
+    return check is not None and check.started_at is not None  # one that was withdrawn is ordered again
 
 
 def _installed(run: Run, target: Target) -> Installed | None:

@@ -40,6 +40,7 @@ NOTES = [
     {"kind": "kernel", "running": "6.8", "newest": "6.11" * 100},
     {"kind": "system", "id": "debian", "version": "12", "name": "Debian", "support_end": "2026-06-10"},
     {"kind": "warning", "text": "a hook\x1b failed"},
+    {"kind": "service", "name": "init", "why": "", "packages": ""},
     {"kind": "ended", "how": "well"},
     {"kind": "ended", "how": ["partial"]},
     {"kind": ["left"], "name": "a"},

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.run import ProcessResult, signal_session
-from nanny_ops.machine.script_run import ScriptRun, Verdict
+from nanny_ops.machine.script_run import ScriptRun, Verdict, evaluate
 from nanny_ops.machine.shebang import Interpreter
 from nanny_ops.machine.target import Call, Problem, RunState, choose
 from nanny_ops.protocol.operation import Outcome
@@ -156,3 +156,16 @@ class Still:
     def unstage(self, call: Call) -> None:
         del call
         self.tidied = True
+
+
+def test_a_restart_alone_is_a_change_and_a_halt_has_its_own_outcome() -> None:
+    def end(code: int, *notes: str) -> tuple[Outcome, str]:
+        stdout = "".join(f"nanny-note {{{note}}}\n" for note in notes) + "[]\n"
+        result = ProcessResult(argv=(), exit_code=code, stdout=stdout.encode(), stderr=b"", seconds=1)
+        return evaluate(result, 60, False, lambda: None)
+
+    restarted, left = '"kind":"restarted","name":"web"', '"kind":"service","name":"qemu:100","why":"protected"'
+    said = "There is nothing to update. Restarted: web. Not restarted: QEMU of VM 100 (never restarted by an order)."
+    assert end(0, restarted, left) == (Outcome.OK, said)
+    assert end(0, left)[0] is Outcome.NOTHING_TO_DO
+    assert (end(8, '"kind":"ended","how":"untested"')[0], end(8)[0]) == (Outcome.UNTESTED, Outcome.SCRIPT_FAILED)

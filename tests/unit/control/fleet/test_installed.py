@@ -19,7 +19,7 @@ from nanny_ops.control.fleet import installed, installed_search, patch_status
 from nanny_ops.control.fleet.store import package_set_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.installed import InstalledReport, InstalledSearch
-from nanny_ops.protocol.patch import ResultMetadata
+from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, StaleService, System
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
@@ -42,7 +42,10 @@ class Site:
         self.sim, self.report = sim, PatchReport()
 
     def result(self, job: Job) -> ResultMetadata:
-        return ResultMetadata(operation_id=job.order.id, success=True, claim="c", report=self.report)
+        changes = [PackageChange(name="libssl3", version="3.0.2-1")] * (job.kind == "apply")
+        return ResultMetadata(
+            operation_id=job.order.id, success=True, claim="c", package_list=changes, report=self.report
+        )
 
     def end(self, found: PatchReport, *names: str, mode: str = "dry-run", **terms: Any) -> dict[str, Any]:
         self.report = found

@@ -34,7 +34,8 @@ ROLLOUT_SPEC = {
     "rings": {"type": "list", "elements": "dict", "options": RING},
     "service_tags": WORDS,
     "versions": {"type": "str", "choices": ["newest", "tested"]},
-    **dict.fromkeys(("if_gone", "if_untested"), {"type": "str", "choices": ["skip", "halt", "install"]}),
+    "if_gone": {"type": "str", "choices": ["skip", "halt", "install"]},
+    "if_untested": {"type": "str", "choices": ["skip", "halt", "install"]},
     "min_age_hours": NUMBER,
 }
 

@@ -21,6 +21,9 @@ UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 SECRETS = [re.compile(pattern, re.IGNORECASE if folded else 0) for pattern, folded in DATA["secrets"]]
 #: Report fields that only an agent fills.
 AGENT_FIELDS = {
+    "restarted": [],
+    "untested": [],
+    "installed": None,
     "steps": [],
     "probes": [],
     "hooks": [],
@@ -118,6 +121,7 @@ def notes(stdout):
         "reboot_required": None,
         "reboot_why": [],
         "services": [],
+        "stale": [],
         "kernel_running": "",
         "kernel_newest": "",
         "system": None,
@@ -187,6 +191,15 @@ def _system(report, record):
     report["system"]["support_end"] = _text(record, "support_end", WORD)
 
 
+def _service(report, record):
+    name, stale = _text(record, "name", NAME), report["stale"]
+    if not name or len(stale) >= LIMITS["paths"] or any(service["name"] == name for service in stale):
+        return
+    stale.append({"name": name, "packages": [], "why": ""})  # scripts fill these only for the options of an agent
+    if name != "init":
+        report["services"].append(name)
+
+
 def _appender(attribute, key, max_length, max_items=None):
     def add(report, record):
         text = _text(record, key, max_length)
@@ -203,7 +216,7 @@ READERS = {
     "interrupted": _interrupted,
     "not_refreshed": _appender("not_refreshed", "repository", PATH),
     "reboot": _reboot,
-    "service": _appender("services", "name", NAME),
+    "service": _service,
     "kernel": _kernel,
     "system": _system,
     "warning": _appender("notes", "text", PATH, LIMITS["steps"]),
