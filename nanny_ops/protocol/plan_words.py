@@ -44,7 +44,7 @@ def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
     how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
     parts = [f"{done}{place}{how}: {join(map(_with_updates, ring.targets))}.", why]
-    if plan.request.versions == "tested" and done == "Patched" and ring is not plan.rings[0]:
+    if plan.request.versions == "tested" and plan.request.policy.mode == "apply" and ring is not plan.rings[0]:
         parts.append(f"{'It gets' if size == 1 else 'They get'} the versions that the canary got.")
     if ring.error_budget and ring.error_budget < size:
         parts.append(f"The work halts if more than {counted(ring.error_budget, 'of them fails', 'of them fail')}.")

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from nanny_ops.control.console.display import duration, plural, short, words
+from nanny_ops.protocol import probe_text
+from nanny_ops.protocol.careful import ANY_STORAGE
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -52,6 +54,7 @@ _POLICY = {
     "apply": "Install updates",
     "dry-run": "Dry run",
     "security only": "security updates only",
+    f"backup storage {ANY_STORAGE}": "backup on any storage with room",
     "start stopped": "start stopped guests",
     **{f"reboot {key}": label.lower() for key, label in REBOOTS.items()},
     **{f"protect {key}": label.lower() for key, label in PROTECTIONS.items()},
@@ -142,7 +145,9 @@ def policy(terms: RolloutTerms, *, brief: bool = False) -> list[str]:
         f"snapshot keep {keep}": f"keep {plural(keep or 0, 'snapshot')}",
         f"snapshot max age hours {hours}": f"snapshots expire after {hours} h",
     }
-    return [(_POLICY | expiry).get(term, term) for term in terms.describe_policy() if not (brief and term in expiry)]
+    probes = " and ".join(f"{probe.kind} {probe_text.subject(probe)}".strip() for probe in terms.policy.probes)
+    found = [f"probe {probes}" if term.startswith("probes ") else term for term in terms.describe_policy()]
+    return [(_POLICY | expiry).get(term, term) for term in found if not (brief and term in expiry)]
 
 
 def window(rule: WindowRequest) -> str:

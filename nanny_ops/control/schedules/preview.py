@@ -2,11 +2,14 @@
 
 from dataclasses import replace
 from datetime import datetime
+from itertools import islice
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import terms as schedule_terms
+from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store.schedule_store import Schedule
+from nanny_ops.control.windows import occurrence
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import plan_words
 from nanny_ops.protocol import schedule as wire
@@ -17,18 +20,25 @@ OPEN_NOW = "The window is open now, so the work begins at once."
 
 def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:
     """Return when it runs next and what it then does; that plans a rollout, so keep it out of the writer."""
-    lines = [*_when(shown), *_work(tx, schedule, shown, now)]
+    lines = _when(tx, shown)
+    if blocked := work.blockage(tx, schedule):
+        lines.append(f"Nothing would be patched while earlier work is stopped: {blocked.reason}")
+    lines += _work(tx, schedule, shown, now)
     if shown.approvers:
         lines.append(f"Nothing begins until {counted(shown.approvers, 'user has', 'users have')} approved the plan.")
     return lines
 
 
-def _when(shown: wire.Schedule) -> list[str]:
+def _when(tx: Tx, shown: wire.Schedule) -> list[str]:
     lines = [OPEN_NOW] if shown.starts_now else []
     if shown.next is None:
         return lines or ["No further run is planned."]
     start, end = (datetime.fromisoformat(at) for at in (shown.next.local_start, shown.next.local_end))
-    return [*lines, f"The next run is on {start:%A, %Y-%m-%d, from %H:%M} to {end:%H:%M} ({shown.time_zone})."]
+    occurrences = occurrence.load(tx, shown.window_id)
+    later = islice(occurrences.allowed_after(datetime.fromisoformat(shown.next.start)), 2)
+    days = plan_words.join(f"{span.start.astimezone(occurrences.zone):%a %Y-%m-%d %H:%M}" for span in later)
+    first = f"The next run is on {start:%A, %Y-%m-%d, from %H:%M} to {end:%H:%M} ({shown.time_zone})."
+    return [*lines, f"{first} Further runs begin on {days}." if days else first]
 
 
 def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:

@@ -58,9 +58,9 @@ def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
 
 def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     """Continue the unfinished work of a schedule, or start new work."""
+    if blocked := blockage(tx, schedule):
+        return blocked
     earlier = _unfinished(tx, schedule)
-    if earlier is not None and (state := _state(tx, earlier)) in STOPPED:
-        return Started("blocked", earlier.id, f"{earlier.id} is {state}; resume or abort it.")
     if earlier is not None and _gives_way(tx, schedule, earlier, now):
         earlier = None
     held = offline_order.place(tx, schedule, run, now)
@@ -78,6 +78,14 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
         return Started("open", _start_rollout(tx, schedule, now, held, _number(run)).id, note)
     except NannyError as error:  # raised before anything is written
         return Started("open" if held else "failed", "", f"{note} {error.message}".strip())
+
+
+def blockage(tx: Tx, schedule: Schedule) -> Started | None:
+    """Return the result of opening a window while earlier work is halted or paused; None if none is."""
+    earlier = _unfinished(tx, schedule)
+    if earlier is not None and (state := _state(tx, earlier)) in STOPPED:
+        return Started("blocked", earlier.id, f"{earlier.id} is {state}; resume or abort it.")
+    return None
 
 
 def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> datetime | None:

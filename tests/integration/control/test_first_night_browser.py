@@ -12,6 +12,7 @@ from nanny_ops.protocol.feature import ANNOUNCED
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.support.console import OpenConsole, check_page
 from tests.support.console_site import Reporter
+from tests.support.tiers import is_full
 
 pytestmark = pytest.mark.timeout(600)
 #: The start of a night that is never open during the test, and a day on which it is blacked out.
@@ -33,13 +34,19 @@ def press(page: Page, name: str, role: str = "button") -> None:
         page.get_by_role(role, name=name, exact=True).first.click()
 
 
+def look_at(page: Page, name: str) -> None:
+    """Check and save a page in the full tier; the other one checks each page once, in tests/e2e."""
+    if is_full():
+        check_page(page, name)
+
+
 def test_the_first_night_and_its_changes(plane: Server, open_console: OpenConsole) -> None:
     page, asked = open_console(plane.url, "operator@example.com", timezone_id="UTC"), []
     page.on("dialog", lambda dialog: asked.append(dialog.message))
     page.goto("/console")
     step = page.locator("#first-steps [aria-current]")
     expect(step).to_contain_text("Join a node")
-    check_page(page, "first-steps-empty")
+    look_at(page, "first-steps-empty")
     with sign_in(plane, "admin") as api, (agent := enrol_by(plane, api, "pve1")).client:
         plane.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
         node = Reporter(agent.client)
@@ -50,10 +57,10 @@ def test_the_first_night_and_its_changes(plane: Server, open_console: OpenConsol
         ]:
             node.finish(target["operation_id"], "curl", "openssl")
         expect(step).to_contain_text("Patch one guest")
-        check_page(page, "first-steps")
+        look_at(page, "first-steps")
         press(page, "Try it on app-1000", "link")
         expect(page.locator("#preview")).to_contain_text("app-1000 (2 updates, 1 for security)")
-        check_page(page, "guest-patch")
+        look_at(page, "guest-patch")
         press(page, "Patch app-1000 now")
         expect(page.locator("main")).to_contain_text("1 running")
         (patch,) = [row for row in api.get("/api/patches").json()["items"] if row["mode"] == "apply"]
@@ -74,7 +81,7 @@ def choose_the_night(page: Page) -> None:
     page.get_by_label("Start").fill(START)
     press(page, "Preview")
     expect(page.locator("#preview")).to_contain_text("as the canary: app-1001")
-    check_page(page, "schedule-new")
+    look_at(page, "schedule-new")
     press(page, "Add schedule")
     expect(page.locator("#schedule")).to_contain_text(f"Every Saturday at {START}")
 
@@ -92,20 +99,20 @@ def edit_the_schedule(page: Page) -> None:
     probe.get_by_label("Unit, port").fill("5432")
     press(page, "Preview")
     expect(page.locator("#preview")).to_contain_text("A wait of 15m follows.")
-    check_page(page, "schedule-edit")
+    look_at(page, "schedule-edit")
     press(page, "Save schedule")
     expect(page.locator("#schedule")).to_contain_text("Stocktaking")
     expect(page.locator("#schedule")).to_contain_text("5432")
-    check_page(page, "schedule-careful")
+    look_at(page, "schedule-careful")
 
 
 def change_the_window(page: Page) -> None:
     press(page, "Windows", "link")
-    check_page(page, "windows")
+    look_at(page, "windows")
     press(page, "weekly", "link")
     page.get_by_label("Public holidays").fill("DE-BY")
     press(page, "Preview")
-    check_page(page, "window")
+    look_at(page, "window")
     press(page, "Save window")
     expect(page.locator("#preview")).to_contain_text("Public holidays in DE-BY")
 
@@ -117,7 +124,7 @@ def change_holds(page: Page) -> None:
     press(page, "Hold")
     page.locator("#holds summary").click()
     page.locator("#holds").get_by_label("Until").fill("2045-01-07")
-    check_page(page, "holds")
+    look_at(page, "holds")
     press(page, "Save")
     expect(page.locator("#holds")).to_contain_text("until 2045-01-07")
     press(page, "Release")

@@ -96,6 +96,8 @@ def test_a_change_of_the_time_keeps_the_rest(run: Run, fleet: TestClient) -> Non
     changed, (rollout,) = stored(fleet, "weekly"), fleet.get("/api/rollouts").json()["items"]
     assert (changed["duration_seconds"], changed["time_zone"], changed["reboot"]) == (7200, "UTC", "never")
     assert rollout["counts"] == {"pending": 1}
+    fleet.post(f"/api/rollouts/{rollout['id']}/halt")
+    assert "Nothing would be patched while earlier work is stopped" in run("preview weekly").stdout
     run("remove weekly")
     assert fleet.get("/api/windows").json()["total"] == 0
 
