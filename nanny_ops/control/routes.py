@@ -15,10 +15,10 @@ from nanny_ops.control.accounts.pages import second_factor as second_factor_page
 from nanny_ops.control.accounts.pages import session as session_pages
 from nanny_ops.control.accounts.pages import token as token_pages
 from nanny_ops.control.activity.api import event as event_api
-from nanny_ops.control.activity.api import overview as overview_api
 from nanny_ops.control.activity.api import watch as watch_api
 from nanny_ops.control.activity.pages import event as event_pages
 from nanny_ops.control.activity.pages import overview as overview_pages
+from nanny_ops.control.activity.pages import overview_api
 from nanny_ops.control.activity.pages import search as search_pages
 from nanny_ops.control.admin import pages as admin_pages
 from nanny_ops.control.admin.api import config as config_api

@@ -1,4 +1,4 @@
-"""The overview, for ``nanny-ops status``."""
+"""The overview for ``nanny-ops status``; it is here since it shares the list of the first page."""
 
 from nanny_ops.control.activity import overview
 from nanny_ops.control.activity.pages import attention
