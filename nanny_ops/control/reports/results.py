@@ -13,6 +13,7 @@ from nanny_ops.control.reports.store import Change, Child
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.report import ReportTarget, Tone, first_of
 from nanny_ops.protocol.rollout import MAX_TARGETS
@@ -182,8 +183,13 @@ def _notes(details: Mapping[str, Any], *, rebooted: bool) -> list[str]:
         notes.append(f"Protected by a {kind}.")
     if restarted := details.get("restarted"):
         notes.append(f"Restarted {first_of(restarted, NAMED)}.")
-    if services := [] if rebooted else details.get("services"):
+    report = restored(details)
+    if services := [] if rebooted else report.to_restart():
         notes.append(f"Still running old code: {first_of(services, NAMED)}.")
+    if report.untested:
+        notes.append(f"Installed though no canary had that version: {first_of(report.untested, NAMED)}.")
+    if gone := [package.name for package in report.left if package.why == "tested_gone"]:
+        notes.append(f"Left, since the tested version has gone: {first_of(gone, NAMED)}.")
     if files := details.get("conffiles"):
         notes.append(f"{counted(len(files), 'new configuration file')} to merge: {first_of(files, NAMED)}.")
     return notes

@@ -1,6 +1,6 @@
 """Later rings get the versions of the canary. What a package manager does with a limit is tested with the real one."""
 
-from dataclasses import replace
+from dataclasses import asdict, replace
 from typing import Any
 
 import pytest
@@ -8,12 +8,13 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching import hold_proposal
+from nanny_ops.control.reports import results
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts.store import tested_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
-from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, System
+from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, StaleService, System
 from nanny_ops.protocol.rollout import RolloutPlan
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, Job, SimulatedFleet
@@ -206,3 +207,16 @@ def test_an_approval_covers_these_terms(site: Site) -> None:
     assert (
         len({site.plan(rings=CANARY, **more).hash for more in ({}, {"versions": "tested"}, {"min_age_hours": 1})}) == 3
     )
+
+
+def test_the_morning_report_names_what_was_untested_or_not_restarted() -> None:
+    report = PatchReport(
+        stale=[StaleService(name="docker.service", why="protected")],
+        untested=["sql"],
+        left=[RemainingPackage(name="tls", why="tested_gone")],
+    )
+    assert results._notes(asdict(report), rebooted=False) == [
+        "Still running old code: docker.service (never restarted by an order).",
+        "Installed though no canary had that version: sql.",
+        "Left, since the tested version has gone: tls.",
+    ]
