@@ -1,11 +1,13 @@
 """A place in which the installer runs programs as root: this machine, or a container of this node."""
 
-from collections.abc import Mapping
+import tempfile
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Self
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.run import ProcessResult, run
+from nanny_ops.machine.run import DEFAULT_CAP, ProcessResult, run, run_to_files
 
 #: Neither ``su`` nor ``pct exec`` gives all of these.
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -43,6 +45,32 @@ class Host:
             how = f"did not end within {timeout:.0f} seconds" if done.timed_out else "failed"
             raise MachineError(f"'{' '.join(argv[:3])}' {how}:\n{last_words(done)}")
         return done.stdout.decode(errors="replace").strip()
+
+    def follow(self, script: str, show: Callable[[str], None]) -> bool:
+        """Run a shell script that may hold a secret, show its lines as they come, and return whether it worked."""
+        with tempfile.TemporaryDirectory() as scratch:
+            log, shown = Path(scratch, "output"), 0
+
+            def show_new() -> bool:
+                nonlocal shown
+                lines = log.read_text(errors="replace").split("\n")[:-1]
+                for line in lines[shown:]:
+                    show(line)
+                shown = len(lines)
+                return False
+
+            done = run_to_files(
+                [*self.enter, "sh"],
+                stdin=f"{{ {script}\n}} </dev/null 2>&1\n".encode(),
+                stdout=log,
+                stderr=Path(scratch, "errors"),
+                stopping=show_new,
+                cap=DEFAULT_CAP,
+                timeout=LONG,
+                env=self.environ,
+            )
+            show_new()
+        return done.exit_code == 0
 
     def succeeds(self, *argv: str) -> bool:
         """Return whether a program exists and ends with 0."""

@@ -7,7 +7,7 @@ from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.installer import bundle, container, control_plane, options
 from nanny_ops.installer.container import MEMORY, Plan
 from nanny_ops.installer.control_plane import PROGRAM, TLS, ControlPlane, Installed
-from nanny_ops.installer.host import LONG, Host
+from nanny_ops.installer.host import Host
 from nanny_ops.installer.on_machine import ask_email
 from nanny_ops.installer.options import LEVELS, OF_CONTAINER, Options
 from nanny_ops.installer.proxmox import DISK, Network, Node
@@ -125,15 +125,12 @@ def _belongs_elsewhere(host: Host, plane: ControlPlane, installed: Installed) ->
 
 
 def _join(node: Node, line: str, allow: str, terminal: Terminal) -> None:
-    terminal.say(f"Joining {', '.join(node.names)}, and waiting for the first check for updates.")
+    terminal.say(f"Joining {', '.join(node.names)}.\n")
     flags = f"--yes --allow {allow}" if allow else "--yes"
-    # The line holds a token, so it is no argument.
-    done = node.host.run("sh", stdin=f"exec 2>&1; {line} {flags} </dev/null\n".encode(), timeout=LONG)
-    terminal.say(done.stdout.decode(errors="replace").rstrip())
-    if done.exit_code != 0:
+    if not node.host.follow(f"{line} {flags}", terminal.say):
         raise MachineError(
-            "The control plane runs, but not every node has joined; the reason is above. Remove it and run "
-            f"'./run install{f' --allow {allow}' if allow else ''}' again."
+            "The control plane runs, but not every node has joined and is healthy; the reason is above. "
+            f"Remove it and run './run install{f' --allow {allow}' if allow else ''}' again."
         )
 
 

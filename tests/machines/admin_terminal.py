@@ -28,11 +28,13 @@ class Answer:
 class Terminal:
     """A shell in a terminal of its own; ``argv`` starts it."""
 
-    def __init__(self, argv: Sequence[str], answers: Sequence[Answer], env: dict[str, str]) -> None:
+    def __init__(
+        self, argv: Sequence[str], answers: Sequence[Answer], env: dict[str, str], patience: float = PATIENCE
+    ) -> None:
         """Start the shell and give it a prompt that shows exit codes."""
         self._answers = answers
         self._child = pexpect.spawn(
-            argv[0], list(argv[1:]), env=env, encoding="utf-8", timeout=PATIENCE, dimensions=SCREEN
+            argv[0], list(argv[1:]), env=env, encoding="utf-8", timeout=patience, dimensions=SCREEN
         )
         self._child.expect(r"[#$] ")
         self._child.sendline(_SET_PROMPT)

@@ -1,7 +1,7 @@
-"""docs/getting-started.md leads to a patched guest: its commands are typed on new machines as they stand there.
+"""The three commands of the README, and those of docs/getting-started.md, are typed on new machines as they stand.
 
-Names in the page are names of the machines. What the page asks a person to put in (the code that a machine shows, the
-secret of the token) is taken from what was printed before.
+Proxmox VE 8 is one node that installs from the archive, with DHCP. Proxmox VE 9, in ``./run test full``, is three
+nodes, a clone, and a fixed address. No machine has a route out of the testbed's network.
 """
 
 import json
@@ -9,152 +9,231 @@ import os
 import re
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from nanny_ops.lab.demo_guest import prepared_image
 from nanny_ops.lab.image import cache_dir
+from nanny_ops.lab.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
+from release import bundle
+from release.source import version_of
+from tests.fakes.receiver import Mailbox
+from tests.machines import new_cluster
 from tests.machines.admin_terminal import Answer, Terminal
 from tests.machines.conftest import need_machines
-from tests.machines.documented_commands import CLONE, Command, pattern, read
+from tests.machines.documented_commands import Command, pattern, read, split
+from tests.support.built import EPOCH
+from tests.support.machines.system_container import POOL, TEMPLATE
 from tests.support.molecule.testbed import Testbed
 from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
 from tests.support.tiers import SUITES
 from tests.support.tree import ROOT
 
 # The packages are built on the way, and the first test may have to make the images.
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(1800)]
-PAGE = ROOT / "docs/getting-started.md"
-PLANE, NODE, GUEST = "ops.example.com", "pve1", 101
-#: Debian -> the Proxmox VE that is based on it.
-RELEASES = {"bookworm": "8.4", "trixie": "9.2"}
+pytestmark = [pytest.mark.machine, pytest.mark.timeout(2400)]
+README = [text for _, text in split((ROOT / "README.md").read_text().split("```")[1].splitlines()[1:])]
+IN_CONTAINER, _, ON_MACHINE = (ROOT / "docs/getting-started.md").read_text().partition("## On a machine of its own")
+PLANE, NODE, EMAIL = "ops.example.com", "pve1", "you@example.com"
+CONTAINER, GOOD, BAD = "100", 101, 102
+#: Debian -> the Proxmox VE that is based on it, and the number of its nodes.
+CLUSTERS = {"bookworm": ("8.4", 1), "trixie": ("9.2", 3)}
+CLONE, FILES = "/srv/clone", "/srv/dist"
 TOKEN, FORMER_TOKEN = "/etc/credstore/nanny-agent.pve-token", "/etc/nanny-ops/pve-token"
-PASSWORD = "only for this test"
-ANSWERS = (
-    Answer(r"\(yes/no/\[fingerprint\]\)\? ", "yes"),
-    Answer(r"(?i)(?:password[^\n:]*|once more): ?$", PASSWORD),
-    Answer(r"\[y/N\]: ?$", "y"),
-)
-#: What the page shows in the place of something that was printed before: how it stands there -> how it was printed.
-PLACEHOLDERS = {
-    r"(?<=agent approve )\w+": r"enter the code\s+(\w+)",
-    r"(?<==)0{8}(-0{4}){3}-0{12}": r"value +│ ([0-9a-f-]{36})",
-}
-#: What a command prints that then waits for a person elsewhere.
-WAITS = {"nanny-agent register": r"good for \d+ minutes"}
-#: What shows the page's lines only after the agent's first report, and the seconds for which it is typed again.
-STATUS, FIRST_REPORT = "nanny-agent status", 60
+JOB_TOKEN = "/etc/nanny-ops/pve-job-token"
+#: Seconds for an agent's report and for a whole night, on a busy machine.
+REPORT, NIGHT = 120, 900
 
 
-class Administrator:
-    """Has a terminal on each machine and one in a clone of the repository."""
+@dataclass
+class Site:
+    """A cluster on which the README has been followed, and the mail server of its admin."""
 
-    def __init__(self, terminals: dict[str, Terminal]) -> None:
-        self.terminals = terminals
-        self.waiting: set[str] = set()
+    testbed: Testbed
+    terminal: Terminal
+    mailbox: Mailbox
+    #: What each command of the README has printed.
+    printed: list[str]
 
-    def type(self, command: Command) -> None:
-        """Type a command where the page says, and compare what is printed with what the page shows."""
-        terminal = self.terminals[command.place]
-        if command.place in self.waiting:
-            terminal.wait()
-            self.waiting.remove(command.place)
-        until = next((shown for begins, shown in WAITS.items() if command.text.startswith(begins)), "")
-        printed = terminal.type(self.filled(command.text), until)
-        if until:
-            self.waiting.add(command.place)
-        ends = time.monotonic() + (FIRST_REPORT if command.text == STATUS else 0)
-        while missing := [line for line in command.shown if not pattern(line).search(printed)]:
-            assert time.monotonic() < ends, f"{PAGE.name}:{command.line}: not printed: {missing}\n{printed}"
-            printed = terminal.type(STATUS, "")
+    @property
+    def node(self) -> SystemdMachine:
+        return self.testbed.machines[NODE]
 
-    def filled(self, text: str) -> str:
-        """Put what was printed before in the place of the page's examples."""
-        printed = "".join(terminal.transcript for terminal in self.terminals.values())
-        for placeholder, source in PLACEHOLDERS.items():
-            if re.search(placeholder, text):
-                text = re.sub(placeholder, re.findall(source, printed)[-1], text)
-        return text
+    def inside(self, *argv: str, vmid: int | str = CONTAINER) -> str:
+        """Return what a program prints in a container, on whichever node that is."""
+        node = self.testbed.machines[self.testbed.proxmox.cluster.guests[int(vmid)].node]
+        return node.must("pct", "exec", str(vmid), "--", *argv, timeout=300)
+
+    def ask(self, *words: str) -> Any:
+        return json.loads(self.inside("nanny-ops", *words, "--json"))
+
+
+@pytest.fixture(scope="module")
+def dist(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """What ``./run release`` writes."""
+    need_machines()
+    return bundle.build(version_of(), EPOCH, tmp_path_factory.mktemp("dist"), compression=0).parent
+
+
+def log_in(testbed: Testbed, name: str, *answers: Answer) -> Terminal:
+    """Return root's terminal on a machine; a question without an answer of its own gets the default."""
+    known = ["-o", f"UserKnownHostsFile={testbed.known_hosts}", "-i", str(testbed.key_file)]
+    argv = ["ssh", "-t", *known, f"root@{testbed.machines[name].address}"]
+    answers = (Answer("first admin: $", EMAIL), *answers, Answer(r"\[y/N\]:? ?$", "y"), Answer(r"\]: $", ""))
+    return Terminal(argv, answers, {**os.environ, "TERM": "xterm"}, patience=NIGHT)
+
+
+def unpack(terminal: Terminal) -> None:
+    """Type the commands with which docs/install.md unpacks the archive."""
+    terminal.type(f"cp {FILES}/* .")
+    block = (ROOT / "docs/install.md").read_text().partition("### The archive")[2].split("```")[1]
+    for _, text in split(block.splitlines()[1:]):
+        terminal.type(text)
 
 
 @pytest.fixture(scope="module", params=SUITES)
-def testbed(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Testbed]:
-    """A node of Proxmox VE with a container, and a new machine with the other Debian for the control plane."""
-    need_machines()
-    node, release = request.param, RELEASES[request.param]
-    (plane,) = set(SUITES) - {node}
-    machines = [MachinePlan(NODE, image=node, lab=True), MachinePlan(PLANE, image=plane)]
-    plan = TestbedPlan(machines, control_plane=False, proxmox=release)
-    with Testbed(plan, tmp_path_factory.mktemp("testbed"), cache_dir(dict(os.environ))) as made:
-        make_like_new(made.machines[NODE])
-        yield made
+def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, dist: Path) -> Iterator[Site]:
+    suite, (release, nodes), cache = request.param, CLUSTERS[request.param], cache_dir(dict(os.environ))
+    from_clone, template = nodes > 1, machine_image(cache, suite)
+    binds = {str(new_cluster.lend_curl(tmp_path_factory.mktemp("curl"))): new_cluster.CURL, str(dist): FILES}
+    wheels = {str(path): f"/srv/{path.name}" for path in new_cluster.wheels_to_build()} if from_clone else {}
+    # With this template the container has updates itself.
+    binds |= wheels | {str(prepared_image(cache, base=template) if from_clone else template): TEMPLATE}
+    binds |= {str(ROOT): CLONE} if from_clone else {}
+    machines = [MachinePlan(f"pve{number + 1}", image=suite, lab=True, binds=binds) for number in range(nodes)]
+    plan = TestbedPlan(machines, control_plane=False, proxmox=release, containers=2)
+    with ExitStack() as stack:
+        testbed = stack.enter_context(Testbed(plan, tmp_path_factory.mktemp("testbed"), cache))
+        node = testbed.machines[NODE]
+        new_cluster.make_like_new(testbed, dhcp=not from_clone)
+        new_cluster.offer_bad_update(testbed, BAD)
+        testbed.proxmox.cluster.update(BAD, tags="prod")
+        testbed.proxmox.cluster.update(GOOD, tags="test")
+        mailbox, trust = stack.enter_context(new_cluster.mail_server(node.host_address))
+        answer = Answer(r"fixed IP address for it \[yes\]: $", str(node.network.interface(POOL)) if from_clone else "")
+        site = Site(testbed, stack.enter_context(closing(log_in(testbed, NODE, answer))), mailbox, [])
+        if from_clone:
+            new_cluster.make_without_pip(node, list(wheels.values()), tmp_path_factory.mktemp("apt"))
+            site.terminal.type(f"cd {CLONE}")
+        else:
+            unpack(site.terminal)
+        site.printed.append(site.terminal.type(README[0]))
+        site.inside("sh", "-c", trust)
+        site.printed += [site.terminal.type(command) for command in README[1:]]
+        yield site
 
 
-def make_like_new(machine: SystemdMachine) -> None:
-    """Remove the lab's own user, and let root in by password, as Proxmox VE does and Debian does not."""
-    machine.must("pveum", "user", "delete", "nanny@pve")
-    assert machine.run(["chpasswd"], stdin=f"root:{PASSWORD}".encode()).exit_code == 0
-    machine.must("sh", "-c", "echo PermitRootLogin yes >/etc/ssh/sshd_config.d/root.conf; systemctl restart ssh")
+def assert_shown(command: Command, printed: str) -> None:
+    missing = [line for line in command.shown if not pattern(line).search(printed)]
+    assert not missing, f"{command.text}: not printed: {missing}\n{printed}"
 
 
-@pytest.fixture
-def administrator(testbed: Testbed, tmp_path: Path) -> Iterator[Administrator]:
-    """One who may log in as root on both machines."""
-    environ = {**os.environ, "TERM": "xterm"}
-    known = ["-o", f"UserKnownHostsFile={testbed.known_hosts}", "-i", str(testbed.key_file)]
-    with ExitStack() as open_ones:
-        terminals = {
-            name: Terminal(["ssh", "-t", *known, f"root@{machine.address}"], ANSWERS, environ)
-            for name, machine in testbed.machines.items()
-        }
-        terminals[CLONE] = Terminal(in_clone(testbed, tmp_path), ANSWERS, environ)
-        for terminal in terminals.values():
-            open_ones.callback(terminal.close)
-        yield Administrator(terminals)
+def test_the_guide_has_the_three_commands_of_the_readme_and_what_they_print(site: Site) -> None:
+    commands = read(IN_CONTAINER)
+    assert [command.text for command in commands[:3]] == [text.partition("  #")[0].rstrip() for text in README]
+    for command, printed in zip(commands, site.printed, strict=False):
+        assert_shown(command, printed)
+    for command in commands[3:]:
+        assert_shown(command, site.terminal.type(command.text))
 
 
-def in_clone(testbed: Testbed, home: Path) -> list[str]:
-    """Return what starts a shell in this repository that knows the machines' names and has a key for them."""
-    hosts, config = home / "hosts", home / "ssh_config"
-    known = "".join(f"{machine.address} {name}\n" for name, machine in testbed.machines.items())
-    hosts.write_text(Path("/etc/hosts").read_text() + known)
-    config.write_text(f"IdentityFile {testbed.key_file}\nUserKnownHostsFile {home}/known\n")
-    mounts = f"mount --bind {hosts} /etc/hosts && mount --bind {config} /etc/ssh/ssh_config"
-    shell = f"cd {ROOT} && {mounts} && exec bash --noprofile --norc -i"
-    return ["unshare", "--mount", "--propagation", "private", "sh", "-c", shell]
+def test_the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on_the_node(site: Site) -> None:
+    assert len(re.findall(r"(?m)(?:\]|first admin): ", site.printed[0])) == 3, "questions"
+    settings = site.node.must("pct", "config", CONTAINER).splitlines()
+    assert {"unprivileged: 1", "onboot: 1", "features: nesting=1", "tags: nanny-ops"} <= set(settings)
+    assert site.inside("cat", "/proc/self/uid_map").split() == ["0", "100000", "65536"]
+    units = ("nanny-ops.service", "nanny-ops-backup.timer", "nanny-ops-certificate.timer")
+    assert site.inside("systemctl", "is-enabled", *units).split() == ["enabled"] * 3
+    assert site.inside("systemctl", "is-active", *units).split() == ["active"] * 3
+    assert 'advisory_feeds = "on"' in site.inside("cat", "/etc/nanny-ops/control.toml")
+    assert site.node.must("ls", "/opt").split() == ["nanny-agent"]
+    assert "nanny-ops" not in site.node.must("ls", "/var/tmp", "/tmp", "/var/lib", "/usr/local/bin", "/usr/share")
+    assert "nanny-ops-install" not in site.inside("ls", "/var/tmp")
+    assert site.testbed.proxmox.cluster.storages["local"].volumes_on(NODE) == [], "the template is removed"
+    assert len(site.ask("agent", "list")) == len(site.testbed.machines)
 
 
-def test_the_page_leads_to_a_patched_guest(testbed: Testbed, administrator: Administrator) -> None:
-    for command in read(PAGE.read_text()):
-        administrator.type(command)
-    assert not administrator.waiting, "a command still waits when the page ends"
-    version = ["pct", "exec", str(GUEST), "--", "dpkg-query", "--show", "--showformat=${Version}", "nanny-demo-web"]
-    assert testbed.machines[NODE].must(*version) == "1.1-1"
-    forecast_follows_the_second_token(testbed.machines[NODE], administrator.terminals[PLANE])
+def test_the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: Site) -> None:
+    url, password, digest = (
+        re.findall(rf"{name} +(\S+)", site.printed[0])[-1] for name in ("Console", "Password", "SHA-256")
+    )
+    login = [
+        "nanny-ops",
+        "login",
+        "--url",
+        url.removesuffix("/console"),
+        "--email",
+        EMAIL,
+        "--fingerprint",
+        digest,
+        "--password-stdin",
+    ]
+    argv = ["pct", "exec", CONTAINER, "--", "env", "XDG_CONFIG_HOME=/tmp/other", *login]
+    done = site.node.run(argv, stdin=password.encode(), timeout=REPORT)
+    assert done.exit_code == 0, done.stderr
 
 
-def forecast_follows_the_second_token(node: SystemdMachine, plane: Terminal) -> None:
-    """The page makes no token for jobs, and a schedule says so until the helper has one that may make snapshots."""
-    plane.type("nanny-ops window add night --cron '0 2 1 1 *' --duration 2h --time-zone UTC", "")
-    terms = f"--window night --vmid {GUEST} --apply --protect prefer-snapshot --reboot if-required"
-    said = plane.type(f"nanny-ops schedule add web {terms}", "")
-    assert ("no API token for jobs" in said, "does not allow" in said) == (True, False), said
-    node.must("pveum", "user", "add", "nanny-job@pve")
-    node.must("pveum", "acl", "modify", "/", "--users", "nanny-job@pve", "--roles", "PVEAuditor")
-    printed = node.must("pveum", "user", "token", "add", "nanny-job@pve", "agent", "--privsep", "0")
-    token = f"nanny-job@pve!agent={re.findall('[0-9a-f-]{36}', printed)[-1]}"
-    node.run(["install", "-m", "600", "/dev/stdin", "/etc/nanny-ops/pve-job-token"], stdin=token.encode())
-    node.must("systemctl", "stop", "nanny-agent-helper")
-    ends = time.monotonic() + FIRST_REPORT  # on a busy machine the agent answers later than a request waits
-    while "lacks VM.Snapshot" not in (said := plane.type("nanny-ops schedule change web --reboot always", "")):
+def test_the_night_patches_one_guest_rolls_one_back_and_mails_its_report(site: Site) -> None:
+    site.inside("nanny-ops", "schedule", "change", "weekly", *soon())
+    ends = time.monotonic() + NIGHT
+    while not (reports := [mail for mail in site.mailbox.mails if "patched" in mail["Subject"]]):
+        assert time.monotonic() < ends, (site.ask("order", "list"), [mail["Subject"] for mail in site.mailbox.mails])
+        time.sleep(1)
+    (report,) = reports
+    kept = ROOT / f".cache/report-{len(site.testbed.machines)}.eml"
+    kept.write_bytes(report.as_bytes())
+    version = ("dpkg-query", "--show", "--showformat=${Version}", "nanny-demo-web")
+    assert (site.inside(*version, vmid=GOOD), site.inside(*version, vmid=BAD)) == ("1.1-1", "1.0-1")
+    if len(site.testbed.machines) > 1:
+        assert site.inside(*version) == "1.1-1", "the control plane's own container is patched too"
+    assert (report["To"], "1 rolled back" in report["Subject"]) == (EMAIL, True)
+    for kind in ("plain", "html"):
+        text = report.get_body((kind,)).get_content()
+        assert 0 <= text.find("102 db1") < text.find("101 web1"), f"what needs a person comes first: {kept}"
+        assert "nanny-demo-tls" in text
+
+
+def soon() -> list[str]:
+    """Return the options that move a schedule's night to this minute."""
+    return ["--time", datetime.now(UTC).strftime("%H:%M"), "--time-zone", "UTC"]
+
+
+def test_the_same_command_upgrades_after_a_backup(site: Site) -> None:
+    policy = site.node.must("cat", "/etc/nanny-ops/policy.toml")
+    site.inside("sh", "-c", "echo 'backup_keep = 9  # mine' >>/etc/nanny-ops/control.toml")
+    printed = site.terminal.type(f"{README[0].partition('#')[0]} --no-advisories")
+    assert not re.search(r"\]: |Password", printed), "it asks nothing"
+    site.inside("test", "-s", re.findall(r"Backed up to (\S+)\.", printed)[0])
+    settings = site.inside("cat", "/etc/nanny-ops/control.toml")
+    assert ('advisory_feeds = "off"' in settings, "backup_keep = 9  # mine" in settings) == (True, True)
+    assert site.node.must("cat", "/etc/nanny-ops/policy.toml") == policy
+    assert [schedule["name"] for schedule in site.ask("schedule", "list")] == ["weekly"]
+    assert len(site.ask("agent", "list")) == len(site.testbed.machines)
+
+
+def test_the_forecast_follows_the_token_for_jobs(site: Site) -> None:
+    """A schedule warns while the helper has no token, or one that may not make snapshots."""
+    site.node.must("rm", JOB_TOKEN)
+    await_warning(site, "no API token for jobs")
+    site.node.must("cp", TOKEN, JOB_TOKEN)
+    await_warning(site, "lacks VM.Snapshot")
+
+
+def await_warning(site: Site, warning: str) -> None:
+    site.node.must("systemctl", "stop", "nanny-agent-helper")
+    change = f"pct exec {CONTAINER} -- nanny-ops schedule change weekly --reboot always"
+    ends = time.monotonic() + REPORT  # on a busy machine the agent answers later than a request waits
+    while warning not in " ".join((said := site.terminal.type(change)).split()):
         assert time.monotonic() < ends, said
 
 
-def test_status_says_why_proxmox_is_not_read(testbed: Testbed) -> None:
-    node = testbed.machines[NODE]
+def test_status_says_why_proxmox_is_not_read(site: Site) -> None:
+    node = site.node
     node.must("mv", TOKEN, "/root/token")
     assert TOKEN in proxmox(node, read=False)["reason"], "it says where to put the token"
     node.must("cp", "/root/token", FORMER_TOKEN)
@@ -175,3 +254,39 @@ def proxmox(node: SystemdMachine, *, read: bool) -> dict[str, Any]:
             return found
         assert time.monotonic() < ends, found
         time.sleep(0.5)
+
+
+@pytest.mark.parametrize("suite", SUITES[1:])
+def test_a_machine_of_its_own_is_installed_joined_and_upgraded(suite: str, dist: Path, tmp_path: Path) -> None:
+    (tmp_path / "curl").mkdir()
+    binds = {str(new_cluster.lend_curl(tmp_path / "curl")): new_cluster.CURL, str(dist): FILES}
+    machines = [MachinePlan(NODE, image=SUITES[0], lab=True, binds=binds), MachinePlan(PLANE, suite, binds=binds)]
+    plan = TestbedPlan(machines, control_plane=False, proxmox="8.4")
+    with (
+        Testbed(plan, tmp_path, cache_dir(dict(os.environ))) as testbed,
+        closing(log_in(testbed, PLANE, Answer(r"reach this machine \[\S+\]: $", PLANE))) as plane,
+        closing(log_in(testbed, NODE)) as node,
+    ):
+        new_cluster.make_like_new(testbed, dhcp=False)
+        unpack(plane)
+        first, *others = read(ON_MACHINE)
+        printed = plane.type(first.text)
+        assert_shown(first, printed)
+        node.type(re.findall(r"(?m)^curl .*", printed)[-1] + " --allow guests")
+        for command in others:
+            assert_shown(command, plane.type(command.text))
+        upgrade_within_a_version(testbed.machines[PLANE], plane)
+
+
+def upgrade_within_a_version(machine: SystemdMachine, terminal: Terminal) -> None:
+    """Another build of the installed version that cannot be installed changes nothing; one that can replaces it."""
+    home = "/opt/nanny-ops/current"
+    machine.must("sh", "-c", f"echo >>{home}/manifest.json; touch {home}/old")
+    machine.must("mount", "--bind", "/bin/false", machine.must("sh", "-c", "command -v flock").strip())
+    assert "The programs were not installed" in terminal.type("! ./run install")
+    machine.must("umount", machine.must("sh", "-c", "command -v flock").strip())
+    machine.must("test", "-e", f"{home}/old")
+    assert "101" in terminal.type("nanny-ops guest list")
+    assert "Backed up" in terminal.type("./run install")
+    machine.must("test", "!", "-e", f"{home}/old")
+    assert "101" in terminal.type("nanny-ops guest list")

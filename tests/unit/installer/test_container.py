@@ -1,0 +1,157 @@
+"""The container is planned from what the node has, and a failure leaves none behind; tests/machines runs a real one."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+
+import pytest
+
+from nanny_ops.errors import MachineError, SettingsError
+from nanny_ops.installer import container, on_node
+from nanny_ops.installer.container import NOTE, Plan
+from nanny_ops.installer.host import Host
+from nanny_ops.installer.options import Options
+from nanny_ops.installer.proxmox import Network, Node
+from nanny_ops.installer.terminal import Terminal
+from nanny_ops.lab.fleet import LabPlan
+from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.pve.state.node import GIB
+from nanny_ops.lab.pve.state.storage import Storage, Volume
+from nanny_ops.machine.run import ProcessResult
+from tests.unit.lab.pve.pretended import Asking, asking
+
+DEBIAN_12, DEBIAN_13 = (f"debian-{name}_amd64.tar.zst" for name in ("12-standard_12.12-1", "13-standard_13.1-2"))
+OFFERED = (DEBIAN_12, DEBIAN_13, "debian-12-standard_12.7-1_amd64.tar.zst", "debian-13-standard_13.6-1_arm64.tar.zst")
+
+
+@dataclass(frozen=True)
+class Amd64(Host):
+    """A node of that architecture on which no other program runs; ``answering`` are the addresses in use."""
+
+    answering: tuple[str, ...] = ()
+
+    def run(self, *argv: str, **_options: Any) -> ProcessResult:
+        works = argv[0] == "dpkg" or (argv[1] == "ping" and argv[-1] in self.answering)
+        return ProcessResult(argv=argv, exit_code=int(not works), stdout=b"amd64\n", stderr=b"")
+
+
+@dataclass(frozen=True)
+class Pretended(Node):
+    """Asks the lab's API in this process; ``interfaces`` replace those of the lab."""
+
+    asked: Asking
+    interfaces: tuple[dict[str, Any], ...] = ()
+
+    def get(self, path: str, *options: str) -> Any:
+        if self.interfaces and path.endswith("/network"):
+            return [row for row in self.interfaces if not options or row["type"] == "bridge"]
+        query = urlencode({name[2:]: value for name, value in zip(options[::2], options[1::2], strict=True)})
+        return self.asked.get(f"{path}?{query}")
+
+
+def planned(asked: Asking, **given: Any) -> Plan:
+    return container.plan(Pretended(Amd64({}), asked), Options(Path(), **given))
+
+
+@pytest.mark.parametrize(("release", "template"), [("8.4", DEBIAN_12), ("9.2", DEBIAN_13)])
+def test_the_plan_has_the_next_id_the_newest_fitting_template_and_a_storage_with_snapshots(
+    release: str, template: str
+) -> None:
+    asked = asking(release)
+    storages = asked.api.cluster.storages
+    storages["local"].volumes["pve1"] = [Volume(f"local:vztmpl/{name}", "vztmpl", "tzst", 1, 0) for name in OFFERED]
+    for name, content, free in (("thin", "rootdir", 9), ("full", "rootdir", 7), ("machines", "images", 900)):
+        storages[name] = Storage(name, "lvmthin", content=(content,), usage={"pve1": (free * GIB, 0)})
+    plan = planned(asked)
+    assert (plan.vmid, plan.storage, plan.template) == (100, "thin", f"local:vztmpl/{template}")
+    assert plan.network.setting == "name=eth0,bridge=vmbr0,ip=dhcp"
+    assert planned(asked, address="192.0.2.50").network.setting.endswith(",ip=192.0.2.50/24,gw=192.0.2.1")
+    assert planned(asked, address="198.51.100.5/24").network.gateway is None
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        ({"vmid": 104}, "There is a guest 104"),
+        ({"storage": "none"}, r"For --storage there is: local \(160 GiB free\)"),
+        ({"template": "local:vztmpl/none.tar.zst"}, "has no template"),
+        ({"bridge": "vmbr9"}, "as --bridge: vmbr0"),
+        ({"address": "192.0.2.11"}, "the address of the node"),
+        ({"address": "198.51.100.5"}, "add its prefix length"),
+        ({"address": "192.0.2.50/24,ip6=auto"}, "Give IPv4 addresses"),
+        ({"address": "192.0.2.50", "gateway": "198.51.100.1"}, "not in the network"),
+        ({"gateway": "192.0.2.1"}, "needs --address"),
+    ],
+)
+def test_what_the_node_does_not_have_is_refused(given: dict[str, Any], said: str) -> None:
+    with pytest.raises(SettingsError, match=said):
+        planned(asking("8.4"), **given)
+
+
+@pytest.mark.parametrize("device", [{"iface": "vmbr1.20"}, {"iface": "m", "vlan-raw-device": "vmbr1", "vlan-id": "20"}])
+def test_the_container_is_in_the_vlan_of_the_nodes_gateway(device: dict[str, str]) -> None:
+    bridges = ({"iface": "vmbr0", "type": "bridge", "cidr": "198.51.100.2/24"}, {"iface": "vmbr1", "type": "bridge"})
+    own = device | {"type": "vlan", "cidr": "192.0.2.11/24", "gateway": "192.0.2.1"}
+    node = Pretended(Amd64({}), asking("9.2"), (*bridges, own))
+    assert node.network(Options(Path())).setting == "name=eth0,bridge=vmbr1,tag=20,ip=dhcp"
+    assert node.network(Options(Path(), vlan=30)).setting == "name=eth0,bridge=vmbr1,tag=30,ip=dhcp"
+    assert node.network(Options(Path(), bridge="vmbr0")).setting == "name=eth0,bridge=vmbr0,ip=dhcp"
+
+
+@pytest.mark.parametrize("address", ["192.0.2.12/24", "192.0.2.60/24"])
+def test_an_address_in_use_is_refused(address: str) -> None:
+    node = Pretended(Amd64({}, answering=("192.0.2.60",)), asking("8.4"))
+    node.demand_free(Network("vmbr0").with_address("192.0.2.61/24"))
+    with pytest.raises(SettingsError, match="Another machine"):
+        node.demand_free(Network("vmbr0").with_address(address))
+
+
+def test_only_the_installers_own_container_is_found() -> None:
+    asked = asking("8.4")
+    asked.api.cluster.update(101, tags="nanny-ops")
+    assert container.find(Pretended(Amd64({}), asked)) is None, "the guest of a database has the tag too"
+    asked.api.cluster.update(104, tags="mine;nanny-ops", description=f"{NOTE}\nMy notes.\n")
+    with pytest.raises(SettingsError, match="container 104 on pve2; run this there"):
+        container.find(Pretended(Amd64({}), asked))
+    asked.api.cluster.migrate(104, "pve1")
+    assert container.find(Pretended(Amd64({}), asked)) == 104
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    plan, cache = LabPlan(nodes=2, guests=1, real=0, version="9.2"), tmp_path_factory.mktemp("cache")
+    with Lab(plan, tmp_path_factory.mktemp("lab"), cache=cache, pace=0.01) as opened:
+        yield opened
+
+
+def host_of(lab: Lab) -> Host:
+    return Host.local({"PATH": str(lab.nodes[0].bin_dir)})
+
+
+@pytest.mark.process
+def test_nothing_is_created_without_a_yes_or_without_quorum(lab: Lab) -> None:
+    wanted = Options(Path(), email="you@example.com", no_join=True)
+    answers = iter(["perhaps", "No"])
+    with pytest.raises(SettingsError, match="Nothing was changed"):
+        on_node.install(host_of(lab), wanted, Terminal(True, lambda _: next(answers)))
+    assert next(answers, None) is None
+    lab.cluster.set_online("pve2", online=False)
+    with pytest.raises(MachineError, match="no quorum"):
+        on_node.install(host_of(lab), wanted, Terminal(False))
+    lab.cluster.set_online("pve2", online=True)
+    assert list(lab.cluster.guests) == [101]
+
+
+@pytest.mark.process
+def test_a_failure_leaves_neither_container_nor_template(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    node, plan, own = Node(host_of(lab)), Plan(100, "local", "", Network("vmbr0")), lab.cluster.nodes["pve1"]
+    own.appliances, own.downloads = OFFERED, False
+    with pytest.raises(MachineError, match=r"(?s)could be downloaded:\n +download failed.*--template"):
+        container.created(node, plan, Terminal(False)).__enter__()
+    own.downloads = True
+    monkeypatch.setattr(container, "BOOT_DEADLINE", 0.0)  # a simulated container has no systemd
+    with pytest.raises(MachineError, match=r"(?s)container 100.*run './run install' again"):
+        container.created(node, plan, Terminal(False)).__enter__()
+    assert (list(lab.cluster.guests), lab.cluster.storages["local"].volumes_on("pve1")) == ([101], [])
