@@ -49,17 +49,7 @@ def fill(database: Database, now: datetime) -> None:
 
     The agents were last heard an hour ahead, so that none falls silent while its control plane is measured.
     """
-    heard = now + timedelta(hours=1)
-    database.write_now(lambda tx: scripts.ship(tx, now))
-    enrolled = [_agent(cluster, node, heard) for cluster in range(CLUSTERS) for node in range(NODES)]
-    for row in enrolled:
-        database.write_now(lambda tx, row=row: agent_store.add(tx, row))
-    for number, row in enumerate(enrolled):
-        body = _report(number // NODES, number % NODES, heard)
-        parsed, host = REPORT.validate_python(body), HostAgent(row.id, TEAM, row.hostname)
-        database.write_now(
-            lambda tx, host=host, parsed=parsed, body=body: fleet_inventory.ingest(tx, host, parsed, body, heard)
-        )
+    enrolled = enrol(database, now)
     scopes = database.read_now(
         lambda tx: {row.id: row.cluster_pk or "" for row in agent_store.page(tx, [TEAM], 999, 0)[0]}
     )
@@ -72,6 +62,22 @@ def fill(database: Database, now: datetime) -> None:
         while some := list(islice(rows, CHUNK)):
             database.write_now(lambda tx, table=table, some=some: tx.connection.execute(insert(table), some))
     database.write_now(lambda tx: _seal(tx, now))
+
+
+def enrol(database: Database, now: datetime) -> list[Agent]:
+    """Write the agents and their guests, and return the agents."""
+    heard = now + timedelta(hours=1)
+    database.write_now(lambda tx: scripts.ship(tx, now))
+    enrolled = [_agent(cluster, node, heard) for cluster in range(CLUSTERS) for node in range(NODES)]
+    for row in enrolled:
+        database.write_now(lambda tx, row=row: agent_store.add(tx, row))
+    for number, row in enumerate(enrolled):
+        body = _report(number // NODES, number % NODES, heard)
+        parsed, host = REPORT.validate_python(body), HostAgent(row.id, TEAM, row.hostname)
+        database.write_now(
+            lambda tx, host=host, parsed=parsed, body=body: fleet_inventory.ingest(tx, host, parsed, body, heard)
+        )
+    return enrolled
 
 
 def _agent(cluster: int, node: int, heard: datetime) -> Agent:

@@ -29,6 +29,7 @@ class Calls(ABC):
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
         repeatable: bool = False,
+        timeout: float | None = None,
     ) -> httpx.Response: ...
 
     @abstractmethod

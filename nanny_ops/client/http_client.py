@@ -19,6 +19,7 @@ from nanny_ops.client.api_error import MAX_WAIT, is_answer, refusal, wait_of
 from nanny_ops.client.authority import context
 from nanny_ops.client.call import PAGE
 from nanny_ops.client.connection_error import diagnosis, misunderstood
+from nanny_ops.client.cve import CveCalls
 from nanny_ops.client.enrollment import EnrollmentCalls
 from nanny_ops.client.fleet import FleetCalls
 from nanny_ops.client.investigation import InvestigationCalls
@@ -62,6 +63,7 @@ TRIES, MAX_PAUSE = 4, 8.0
 
 class Client(
     AgentCalls,
+    CveCalls,
     EnrollmentCalls,
     FleetCalls,
     InvestigationCalls,
@@ -193,12 +195,16 @@ class Client(
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
         repeatable: bool = False,
+        timeout: float | None = None,
     ) -> httpx.Response:
         """Send a request; retry an idempotent one after a broken connection, 429 or 503. Raises NannyError."""
         tries = TRIES if repeatable else 1
+        wait = self._http.timeout if timeout is None else httpx.Timeout(timeout, connect=CONNECT)
         for attempt in range(tries):
             try:
-                answer = self._http.request(method, path, json=body, content=content, params=query, headers=headers)
+                answer = self._http.request(
+                    method, path, json=body, content=content, params=query, headers=headers, timeout=wait
+                )
             except httpx.TransportError as error:
                 if known := diagnosis(self.url, error):
                     raise known from error

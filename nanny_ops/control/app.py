@@ -17,9 +17,12 @@ from nanny_ops.control.accounts.keyring import Keyring, load_secret
 from nanny_ops.control.accounts.sessions import Sessions
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.admin import runtime_setting
+from nanny_ops.control.advisories.matcher import Matcher
+from nanny_ops.control.advisories.refresh import Refresher
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.http import openapi, problem, sub_path
 from nanny_ops.control.http.address import VERSION_PREFIX
 from nanny_ops.control.http.middleware import Gate
@@ -34,6 +37,7 @@ from nanny_ops.control.llm.chain import ModelChain, make_provider
 from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.orders.driver import Driver
 from nanny_ops.control.orders.executor import Executor
+from nanny_ops.control.patching import update_supply
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.dispatcher import PlaybookRunner
 from nanny_ops.control.playbooks.folder import Folders
@@ -83,6 +87,8 @@ def make_state(settings: Settings) -> State:
         folders=folders,
         legacy=legacy,
         investigator=_make_investigator(settings, database, counts, approvals, models, lambda: state.clock()),
+        refresher=Refresher(database, settings, lambda: state.clock()),
+        matcher=Matcher(database, update_supply, lambda: state.clock()),
         models=models,
     )
     return state
@@ -115,6 +121,8 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
     notifier = Notifier(state.database, state.bus, lambda: state.clock(), settings.address)
     driver = Driver(state.database, state.bus, state.counts, lambda: state.clock())
     executor = Executor(state.database, settings, state.bus, state.counts, lambda: state.clock(), state.models)
+    refresher = Worker(state.bus, state.refresher.round, failure="advisories not fetched", retry=600, pause=30)
+    matcher = Worker(state.bus, state.matcher.round, failure="advisories not matched", retry=60, pause=2)
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:
@@ -126,7 +134,7 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
 
         def start_workers(_task: object) -> None:
             if state.phase == "ready":
-                for worker in (ticker, executor, driver, notifier):
+                for worker in (ticker, executor, driver, notifier, refresher, matcher):
                     worker.start()
 
         opening.add_done_callback(start_workers)
@@ -138,6 +146,8 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
                 ticker.shutdown(wait=False)
             opening.cancel()
             await asyncio.gather(opening, return_exceptions=True)
+            await refresher.stop()
+            await matcher.stop()
             await driver.stop()
             await notifier.stop()
             await runner.stop()

@@ -24,6 +24,9 @@ from nanny_ops.control.admin import pages as admin_pages
 from nanny_ops.control.admin.api import config as config_api
 from nanny_ops.control.admin.api import health as health_api
 from nanny_ops.control.admin.api import team as team_api
+from nanny_ops.control.advisories import pages as advisory_pages
+from nanny_ops.control.advisories.api import cve as cve_api
+from nanny_ops.control.advisories.api import feed as feed_api
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.agents.api import enrollment as enrollment_api
 from nanny_ops.control.agents.api import join as join_api
@@ -168,6 +171,8 @@ ROUTERS = (
     release_api.router,
     agent_update_api.router,
     hold_api.router,
+    cve_api.router,
+    feed_api.router,
     playbook_api.router,
     playbook_run_api.router,
     play_report_api.router,
@@ -200,6 +205,7 @@ ROUTERS = (
     guest_patch_pages.router,
     hold_pages.router,
     package_pages.router,
+    advisory_pages.router,
     snapshot_pages.router,
     playbook_pages.router,
     rollout_pages.router,

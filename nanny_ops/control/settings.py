@@ -157,6 +157,13 @@ class Settings(BaseModel):
         ge=0,
         description="Hours between scheduled dry runs that find pending updates of a host or guest; 0 disables them.",
     )
+    advisory_feeds: Literal["on", "off"] = Field(
+        "off", description="Download security advisories from their publishers every six hours, to find known holes."
+    )
+    advisory_mirror: BaseUrl = Field(
+        "",
+        description="URL of a directory with the files of a bundle of advisories, fetched instead of the publishers.",
+    )
     patch_node_limit: int = Field(
         4, ge=1, description="Maximum number of patches at the same time on a node and its guests."
     )
@@ -287,6 +294,7 @@ class Settings(BaseModel):
         "log_format",
         "log_level",
         "snapshot_prune",
+        "advisory_feeds",
         "second_factor",
         "investigation_after_patch",
         "llm_provider",

@@ -38,6 +38,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Patching": {
         "updates": ("nanny_ops.cli.operator.fleet.updates", "Pending updates and restarts."),
         "package": ("nanny_ops.cli.operator.fleet.package", "Find where a package is installed."),
+        "cve": ("nanny_ops.cli.operator.fleet.cve", "Known holes in installed packages."),
         "patch": ("nanny_ops.cli.operator.patching.patch", "Patch hosts and guests."),
         "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
         "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),
@@ -98,6 +99,7 @@ EVERYDAY: dict[str, dict[str, str]] = {
         "status": "What needs attention, and the next night.",
         "report": "What the last patch night has done.",
         "updates": "Pending updates of hosts and guests.",
+        "cve": "Known holes, the most urgent first.",
         "guest list": "Containers and virtual machines.",
     },
     "Patch": {

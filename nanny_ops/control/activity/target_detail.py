@@ -16,7 +16,7 @@ from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.patch_status import Assessment
-from nanny_ops.control.fleet.store import proxmox_store, selection_store
+from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, selection_store
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, review_store
@@ -103,7 +103,7 @@ def _detail(
         guest=guest,
         upkeep=assessed,
         system=assessed.system,
-        support=fleet_end_of_life.get_status(assessed.system, now.date()),
+        support=fleet_end_of_life.get_status(assessed.system, now.date(), end_of_life_store.fetched(tx)),
         packages=review_store.waiting(tx, [agent.id for agent in active], target),
         holds=[row for row in exceptions if members and hold.of([row], members[0], place, target)],
         orders=order_history.page(tx, history, HISTORY)[0],

@@ -3,6 +3,7 @@
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.agents.store import enrollment_store, metrics_store
 from nanny_ops.control.chat import threads
 from nanny_ops.control.db.database import DELETE_BATCH, Tx
@@ -95,6 +96,8 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
         metrics_store.delete_old(tx, now - timedelta(hours=settings.metrics_retention_hours)),
         event_store.delete_old(tx, now - timedelta(hours=settings.event_retention_hours)),
     )
+    if settings.operation_retention_days:
+        exposure_store.delete_old(tx, now - timedelta(days=settings.operation_retention_days))
     if settings.play_report_days:
         play_report_store.delete_old(tx, now - timedelta(days=settings.play_report_days))
     play_report_store.delete_excess(tx, MAX_ROWS)

@@ -12,6 +12,7 @@ from sqlalchemy import Connection, inspect, text
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.account import identities
+from nanny_ops.control.db.tables.advisory import advisory_feeds
 from nanny_ops.control.db.tables.corpus import SEARCH_INDEX
 from nanny_ops.control.db.tables.llm_cache import llm_cache
 from nanny_ops.control.db.tables.notification import notification_targets
@@ -31,6 +32,7 @@ MIGRATIONS = Path(__file__).parent / "migrations"
 #: The metadata of all tables: importing the table modules registers them.
 METADATA, *_ = (
     clusters.metadata,
+    advisory_feeds,
     threads,
     llm_cache,
     notification_targets,

@@ -79,6 +79,7 @@ KINDS: dict[str, str] = {
     "schedule.failed": "a window opened and nothing could be started; run and reason",
     "schedule.overrun": "orders of an offline schedule still ran when its window closed; run and reason",
     "schedule.ran_offline": "an agent started an order without the control plane; order, agent and target",
+    "cve.exposed": "hosts or guests have new exploited or critical holes; their count, and the most urgent CVEs",
     "exception.added": "a hold was added; package, scope, object and reason",
     "exception.removed": "a hold was removed",
     "rollout.created": "a rollout was created; all events of rollouts have state, reason, ring, counts and schedule",

@@ -2,10 +2,11 @@
 
 The dates are those announced by the distributions, as endoflife.date listed them on 2026-08-22, including free
 long-term support but not paid extensions.
-A date in the system's own os-release takes precedence.
+A date in the system's own os-release takes precedence, and after it one that the advisory feeds have fetched.
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Literal
@@ -13,6 +14,8 @@ from typing import Literal
 from nanny_ops.protocol.patch_report import System
 
 State = Literal["supported", "ending", "ended", "rolling", "unknown"]
+#: The last day of support, by system and release.
+Table = Mapping[str, Mapping[str, str]]
 #: Period before the end of support in which a system counts as ending.
 NOTICE = timedelta(days=90)
 #: Distributions without releases: they are supported as long as they are up to date.
@@ -92,13 +95,14 @@ def supported_as(system: System | None, proxmox_version: str | None, kernel: str
     return System(id=PROXMOX, version=PROXMOX_ON_DEBIAN.get(system.version, ""), name=f"Proxmox on {system.name}")
 
 
-def get_status(system: System | None, today: date) -> EndOfLife:
+def get_status(system: System | None, today: date, fetched: Table | None = None) -> EndOfLife:
     """Return the support status of a system today; ``unknown`` if it is in no table."""
     if system is None or not system.id:
         return EndOfLife("unknown")
     if system.id in ROLLING:
         return EndOfLife("rolling")
-    day = system.support_end if _DAY.fullmatch(system.support_end) else _find_release(system, ENDS)
+    day = system.support_end if _DAY.fullmatch(system.support_end) else ""
+    day = day or _find_release(system, fetched or {}) or _find_release(system, ENDS)
     if not day and today.isoformat() <= _find_release(system, UNANNOUNCED):
         return EndOfLife("supported")
     try:
@@ -110,7 +114,7 @@ def get_status(system: System | None, today: date) -> EndOfLife:
     return EndOfLife("ending" if end - today <= NOTICE else "supported", day)
 
 
-def _find_release(system: System, table: dict[str, dict[str, str]]) -> str:
+def _find_release(system: System, table: Table) -> str:
     """Find a release by the longest prefix of its version: 3.22.1 is 3.22, and 9.4 is 9."""
     words = system.version.split(".")
     known = table.get(system.id, {})

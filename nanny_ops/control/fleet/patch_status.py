@@ -17,7 +17,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import old_qemu
 from nanny_ops.control.fleet.end_of_life import EndOfLife
-from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
+from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
 from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.protocol.clock import age_seconds, stamp_optional
@@ -67,7 +67,9 @@ class _Lookup:
     def support(self, system: System | None) -> EndOfLife:
         """Return until when a system is supported."""
         if system not in self._ends:
-            self._ends[system] = fleet_end_of_life.get_status(system, self.now.date())
+            self._ends[system] = fleet_end_of_life.get_status(
+                system, self.now.date(), end_of_life_store.fetched(self.tx)
+            )
         return self._ends[system]
 
 

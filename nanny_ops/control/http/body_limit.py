@@ -60,6 +60,7 @@ LIMITS: dict[str, BodyLimit | None] = {
     "/api/prunes/{order_id}/result": REPORT,
     "/api/realtime": REPORT,
     "/api/reboot/{reboot_id}/fail": REPORT,
+    "/api/advisory-feeds/{name}": None,
     "/api/alerts": ORDER,
     "/api/corpus/{corpus_id}/documents": BodyLimit(MIB, sender="operator"),
     "/api/maintenances": ORDER,

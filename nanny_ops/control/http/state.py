@@ -11,6 +11,8 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.keyring import Claims
 from nanny_ops.control.accounts.principal import TEAM_HEADER, HostAgent, Person, Principal
 from nanny_ops.control.accounts.sessions import Sessions
+from nanny_ops.control.advisories.matcher import Matcher
+from nanny_ops.control.advisories.refresh import Refresher
 from nanny_ops.control.agents.duplicate import Replacements
 from nanny_ops.control.agents.metrics import Readings
 from nanny_ops.control.agents.store import agent_store
@@ -93,6 +95,8 @@ class State:
     folders: Folders
     legacy: Translator
     investigator: Investigator
+    refresher: Refresher
+    matcher: Matcher
     #: None if no model is configured.
     models: ModelCache | None = None
     readings: Readings = field(default_factory=Readings)

@@ -11,6 +11,7 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
+from typing import IO
 
 import httpx
 
@@ -26,6 +27,8 @@ MAX_REDIRECTS, MAX_URL, MAX_PORT = 5, 2000, 65535
 METADATA = frozenset(
     map(ipaddress.ip_address, ("100.100.100.200", "168.63.129.16", "192.0.0.192", "fd00:ec2::254", "fd20:ce::254"))
 )
+#: Headers of a response, and those that make the next request conditional on them.
+VALIDATORS = {"etag": "If-None-Match", "last-modified": "If-Modified-Since"}
 _NAT64 = ipaddress.ip_network("64:ff9b::/96")
 
 
@@ -89,12 +92,39 @@ def origin(url: str) -> str:
 
 async def fetch(url: str, *, cap: int, network: Network = NETWORK) -> bytes:
     """Return a body of at most ``cap`` bytes. Raises ValidationFailed, ServiceFailed, ServiceTimeout."""
+    async with _get(url, {}, network) as (response, host):
+        return b"".join([chunk async for chunk in _chunks(response, host, cap)])
+
+
+async def download(
+    url: str, file: IO[bytes], *, cap: int, validators: Mapping[str, str], network: Network = NETWORK
+) -> dict[str, str] | None:
+    """Write a body of at most ``cap`` bytes into a file, and return the validators for the next request.
+
+    Returns None if it has not changed since ``validators`` were returned. Raises as :func:`fetch`, and OSError.
+    """
+    async with _get(url, {**validators, "Accept-Encoding": "gzip"}, network) as (response, host):
+        if validators and response.status_code == httpx.codes.NOT_MODIFIED:
+            return None
+        try:
+            async for chunk in _chunks(response, host, cap):
+                await asyncio.to_thread(file.write, chunk)
+        except (httpx.RemoteProtocolError, httpx.ReadError, httpx.DecodingError):
+            raise ServiceFailed(f"The download from {host} was cut off or damaged.") from None
+        given = {asked: response.headers.get(name, "") for name, asked in VALIDATORS.items()}
+        return {asked: value for asked, value in given.items() if value and value.isascii()}
+
+
+@asynccontextmanager
+async def _get(url: str, headers: Mapping[str, str], network: Network) -> AsyncIterator[tuple[httpx.Response, str]]:
+    """Yield the response after all redirects, and its host."""
     target = httpx.URL(check_url(url))
     async with _client(target.host, network) as client:
         for _ in range(MAX_REDIRECTS + 1):
-            async with aclosing(await _send(client, target, network, {}, None)) as response:
+            async with aclosing(await _send(client, target, network, headers, None)) as response:
                 if not response.has_redirect_location:
-                    return await _read(response, target.host, cap)
+                    yield response, target.host
+                    return
             following = httpx.URL(check_url(str(target.join(response.headers["location"]))))
             if (target.scheme, following.scheme) == ("https", "http"):
                 raise ServiceFailed(f"{target.host} redirects from HTTPS to HTTP; give the final URL.")
@@ -169,13 +199,15 @@ def _check_status(response: httpx.Response, host: str) -> None:
         raise ServiceFailed(f"{host} answered with status {status}.", status=status, retry_after=seconds)
 
 
-async def _read(response: httpx.Response, host: str, cap: int) -> bytes:
+async def _chunks(response: httpx.Response, host: str, cap: int) -> AsyncIterator[bytes]:
     _check_status(response, host)
     if "," in response.headers.get("content-encoding", ""):  # one chunk could then expand to gigabytes
         raise ServiceFailed(f"The response of {host} is compressed more than once.")
-    content = bytearray()
+    too_large = ServiceFailed(f"The response of {host} is larger than {cap} bytes.")
+    size, announced = 0, response.headers.get("content-length", "")
+    if announced.isdecimal() and int(announced[:18]) > cap:
+        raise too_large
     async for chunk in response.aiter_bytes():
-        content += chunk
-        if len(content) > cap:
-            raise ServiceFailed(f"The response of {host} is larger than {cap} bytes.")
-    return bytes(content)
+        if (size := size + len(chunk)) > cap:
+            raise too_large
+        yield chunk

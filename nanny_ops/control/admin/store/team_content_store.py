@@ -35,6 +35,8 @@ UNMOVED_TABLES = frozenset(
         "announced_fixes",
         "audit",
         "corpora",
+        "cve_acceptances",
+        "cve_totals",
         "llm_cache",
         "llm_cache_counts",
         "llm_cache_options",

@@ -3,6 +3,7 @@
 from fastapi import Response
 
 from nanny_ops.control.activity import target_detail
+from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.console import directory
@@ -34,7 +35,10 @@ async def show_agent(visit: AsVisit, agent_id: str) -> Response:
     holder = await visit.control.database.read(
         lambda tx: agent_store.get(tx, agent.duplicate_of or "", visit.person.teams)
     )
-    return visit.render("agent.html", agent=agent, target=target, holder=holder)
+    findings = await visit.control.database.read(
+        lambda tx: advisory_query.of_target(tx, visit.person, agent_id, visit.now)
+    )
+    return visit.render("agent.html", findings=findings, agent=agent, target=target, holder=holder)
 
 
 @router.post("/{agent_id}/revoke")

@@ -25,6 +25,7 @@ from nanny_ops.control.assistant.tool import (
     tally,
 )
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
+from nanny_ops.control.fleet.store import end_of_life_store
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package import describe_reason
 from nanny_ops.control.patching.store import hold_store
@@ -176,7 +177,7 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
     verdicts: list[Verdict] = []
     for target in args.machines(view):
         system = view.upkeep[target].system if target in view.upkeep else None
-        end = fleet_end_of_life.get_status(system, view.now.date())
+        end = fleet_end_of_life.get_status(system, view.now.date(), end_of_life_store.fetched(view.tx))
         name = f"{system.id} {system.version}".strip() if system else system_of(view, target)
         values = {"system": name, "support": end.state, "until": end.day}
         verdicts.append((target, None if end.state == "unknown" else end.state in {"ended", "ending"}, values))

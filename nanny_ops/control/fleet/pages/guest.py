@@ -7,6 +7,7 @@ from fastapi import Depends, Request, Response
 
 from nanny_ops.control.activity import event as activity_event
 from nanny_ops.control.activity import target_detail
+from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.download import csv_file
 from nanny_ops.control.console.navigation import proxmox_url
@@ -98,6 +99,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
         return {
             "guest": fleet.guest(tx, person, guest_id, now),
             "target": target_detail.of_guest(tx, person, guest_id, now),
+            "findings": advisory_query.of_target(tx, person, guest_id, now),
             "usage": chart_pages.read(tx, row, period, now),
             "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
             "proxmox_url": _proxmox_url(tx, row),

@@ -5,6 +5,7 @@ from typing import Any
 from fastapi import Response
 
 from nanny_ops.control.activity import target_detail
+from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.db.database import Tx
@@ -53,6 +54,7 @@ async def show_node(visit: AsVisit, node_id: str, period: chart_pages.Period = "
         return {
             "node": fleet.node(tx, person, node_id, now),
             "target": target_detail.of_host(tx, person, agent.id, now) if agent else None,
+            "findings": advisory_query.of_target(tx, person, agent.id, now) if agent else None,
             "usage": chart_pages.read(tx, row, period, now),
             "storages": _on(row, storages),
             "tasks": _on(row, tasks),

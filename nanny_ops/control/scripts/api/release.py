@@ -1,19 +1,15 @@
 """Releases of the agent: upload, list, download (resumable), sign."""
 
-import asyncio
-import hashlib
 import re
-import tempfile
 from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager
 from functools import partial
 from typing import Annotated, Any, BinaryIO
 
 from fastapi import Body, Header, Request, Response
 from fastapi.responses import StreamingResponse
-from starlette.requests import ClientDisconnect
 
 from nanny_ops.control.accounts.principal import Principal
+from nanny_ops.control.http import upload
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAnyone, AsPerson, Control, State
@@ -22,13 +18,10 @@ from nanny_ops.control.scripts.api.signature import REFUSED, SIGNED, NewSignatur
 from nanny_ops.control.scripts.release_archive import version_of
 from nanny_ops.control.scripts.store import release_store
 from nanny_ops.control.support.computation import compute
-from nanny_ops.errors import BadRequest, TooLarge, Unavailable
 from nanny_ops.protocol.release import ARCHIVE_CAP, Release
 from nanny_ops.protocol.signature import ScriptSignatures
 
 router = Router(prefix="/api/releases", tags=["releases"])
-#: Seconds that one upload may take.
-UPLOAD_TIMEOUT = 1800
 RANGE = re.compile(r"bytes=(\d{1,12})-")
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such release"}}
 ARCHIVE = {"application/x-tar": {"schema": {"type": "string", "format": "binary"}}}
@@ -39,12 +32,6 @@ BYTES: dict[int | str, dict[str, Any]] = {
     206: {"content": ARCHIVE, "description": "The rest, from the requested byte"},
     416: {"description": "The range starts beyond the end"},
 }
-BODY: dict[str, Any] = {
-    "requestBody": {
-        "required": True,
-        "content": {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}},
-    }
-}
 ADDED: dict[int | str, dict[str, Any]] = {
     200: {"description": "The archive exists already", "model": Release},
     403: {"description": "The role does not allow it"},
@@ -53,12 +40,12 @@ ADDED: dict[int | str, dict[str, Any]] = {
 }
 
 
-@router.post("", status_code=201, responses=ADDED, openapi_extra=BODY)
+@router.post("", status_code=201, responses=ADDED, openapi_extra=upload.BODY)
 async def create_release(request: Request, person: AsPerson, control: Control, response: Response) -> Release:
     """Add a release: the body is the archive. It is signed with the control plane's key. Needs the role operator."""
     person.team_for("operator", "patch")  # before the archive is read
-    with _scratch_file(control) as file:
-        sha256, size = await _receive(request, file)
+    with upload.scratch_file(control, "archive") as file:
+        sha256, size = await upload.receive(request, file, ARCHIVE_CAP, "archive")
         version = await compute(person.id, partial(version_of, file))
         now, signer = control.clock(), control.signer
         release, new = await control.database.write(
@@ -129,36 +116,6 @@ async def sign_release(
     new = await control.database.write(lambda tx: script_release.accept(tx, person, release_id, body, control.clock()))
     response.status_code = 201 if new else 200
     return await get_release_signatures(release_id, person, control)
-
-
-@contextmanager
-def _scratch_file(control: State) -> Iterator[BinaryIO]:
-    """Yield a file for an upload; on a full disk, creating, writing and closing it may fail."""
-    try:
-        with tempfile.TemporaryFile(dir=control.settings.data_dir) as file:
-            yield file
-    except OSError as error:
-        raise Unavailable(f"The archive cannot be stored: {error.strerror}.") from error
-
-
-async def _receive(request: Request, file: BinaryIO) -> tuple[str, int]:
-    checksum, size = hashlib.sha256(), 0
-    too_large = TooLarge(f"The archive is too large; at most {ARCHIVE_CAP} bytes are allowed.", limit=ARCHIVE_CAP)
-    if int(request.headers.get("content-length", 0)) > ARCHIVE_CAP:
-        raise too_large
-    try:
-        async with asyncio.timeout(UPLOAD_TIMEOUT):
-            async for chunk in request.stream():
-                size += len(chunk)
-                if size > ARCHIVE_CAP:
-                    raise too_large
-                checksum.update(chunk)
-                await asyncio.to_thread(file.write, chunk)
-    except ClientDisconnect:
-        raise BadRequest("The upload was interrupted; send it again.") from None
-    except TimeoutError:
-        raise Unavailable(f"The upload took longer than {UPLOAD_TIMEOUT} seconds.") from None
-    return checksum.hexdigest(), size
 
 
 def _pieces(file: BinaryIO) -> Iterator[bytes]:

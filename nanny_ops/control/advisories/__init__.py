@@ -1,0 +1,1 @@
+"""Security advisories: their feeds, which hosts and guests they apply to, and since when."""

@@ -1,0 +1,1 @@
+"""Routes of CVEs and advisory feeds."""

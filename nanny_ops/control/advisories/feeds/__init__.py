@@ -1,0 +1,1 @@
+"""The readers of feeds, one module for each."""

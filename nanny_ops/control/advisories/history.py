@@ -1,0 +1,85 @@
+"""The history of a target's holes: when each was first seen, its fix installed, and the new code running."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from nanny_ops.control.advisories import component
+from nanny_ops.control.advisories.matching import Finding, Match
+from nanny_ops.control.advisories.store.exposure_store import Exposure, MatchedTarget
+from nanny_ops.control.fleet.installed import Installed
+from nanny_ops.control.support.name_list import join_names
+
+
+@dataclass(frozen=True)
+class Observation:
+    """What a target has now."""
+
+    installed: Installed
+    match: Match
+    findings: Mapping[tuple[str, str], Finding]
+    #: Whether its last order has asked for a reboot or the restart of a service.
+    needs_restart: bool
+
+
+def changes(row: MatchedTarget, seen: Observation | None, before: Sequence[Exposure], now: datetime) -> list[Exposure]:
+    """Return the exposures that are new or differ from the open ones ``before``; without data none is closed."""
+    known = {(old.cve, old.package): old for old in before}
+    if seen is None:
+        after = {key: replace(old, state="unknown", note=row.why) for key, old in known.items()}
+    else:
+        after = {key: _open(row, seen.installed, found, known.get(key), now) for key, found in seen.findings.items()}
+        after |= {key: _settle(seen, old, now) for key, old in known.items() if key not in after}
+    return [new for key, new in after.items() if new != known.get(key)]
+
+
+def of_gone(before: Iterable[Exposure], now: datetime) -> Iterator[Exposure]:
+    """Close the exposures of targets that no longer exist."""
+    return (replace(old, closed_at=now, closed_as="gone") for old in before)
+
+
+def _open(row: MatchedTarget, installed: Installed, found: Finding, old: Exposure | None, now: datetime) -> Exposure:
+    new = Exposure(
+        old.seq if old else None,
+        *(row.team_id, row.scope, row.target, row.id, row.name, found.cve, found.package, found.version),
+        fixed_version=found.fixed_version or (old.fixed_version if old and found.state == "unknown" else ""),
+        severity=found.severity,
+        exploited=found.exploited,
+        state=found.state,
+        note=found.note,
+        first_seen_at=old.first_seen_at if old else now,
+        fixable_at=(old.fixable_at if old else None) or (now if found.fixed_version else None),
+    )
+    return _installed(new, old, installed) if found.state == "not_running" else new
+
+
+def _installed(row: Exposure, old: Exposure | None, installed: Installed) -> Exposure:
+    if old and old.installed_at:
+        return replace(row, installed_at=old.installed_at, order_id=old.order_id)
+    return replace(row, installed_at=installed.changed_at, order_id=installed.order_id)
+
+
+def _settle(seen: Observation, old: Exposure, now: datetime) -> Exposure:
+    """Return what has become of a hole that is no longer found."""
+    installed, is_kernel = seen.installed, component.is_kernel(old.package)
+    verdicts = [verdict for verdict in seen.match.verdicts if verdict.component.source == old.package]
+    if is_kernel and not installed.kernel:
+        return old
+    if not verdicts:
+        is_replaced = (component.KERNEL if is_kernel else old.package) in seen.match.not_covered
+        return replace(old, closed_at=now, closed_as="not_covered" if is_replaced else "removed")
+    if any(verdict.component.version == old.version or old.cve in verdict.unfixed for verdict in verdicts):
+        return replace(old, closed_at=now, closed_as="withdrawn")
+    row = _installed(old, old, installed)
+    binaries = {name for verdict in verdicts for name in verdict.component.binaries}
+    if not is_kernel and (note := _still_running(seen, binaries)):
+        return replace(row, state="not_running", note=note)
+    return replace(row, closed_at=max(installed.seen_at, old.first_seen_at), closed_as="fixed", note="")
+
+
+def _still_running(seen: Observation, binaries: set[str]) -> str:
+    """Return a sentence if old code of these packages may still run."""
+    if seen.installed.stale is None:
+        return "It needs a restart, and its processes could not be read." if seen.needs_restart else ""
+    users = sorted(service for service, names in seen.installed.stale.items() if binaries.intersection(names))
+    return f"The old code still runs in {join_names(users)}." if users else ""

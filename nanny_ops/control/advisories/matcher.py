@@ -1,0 +1,184 @@
+"""Keeps the findings of all targets current. A target is matched again only when something that it depends on changes.
+
+Matching runs in the database's readers, and its results are written in small steps, so that the API goes on answering.
+"""
+
+import asyncio
+import hashlib
+import time
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+from typing import Any, NamedTuple, Protocol
+
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.advisories import history, matching, target, totals
+from nanny_ops.control.advisories.feeds import epss
+from nanny_ops.control.advisories.history import Observation
+from nanny_ops.control.advisories.matching import Finding
+from nanny_ops.control.advisories.store import acceptance_store, exposure_store, feed_store
+from nanny_ops.control.advisories.store.exposure_store import Exposure, MatchedTarget
+from nanny_ops.control.advisories.target import Target
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.protocol.plural import counted
+
+#: Targets in one step.
+STEP = 50
+#: Seconds between two looks for changes that no event announces, and between two rounds without a change.
+LOOK_INTERVAL, FULL_INTERVAL = 30.0, 300.0
+#: After a round the next waits this many times as long, so that a night of patches is not spent on matching.
+REST_FACTOR, LONGEST_REST = 10, 60.0
+
+
+class Supply(Protocol):
+    """What patching, which is above this feature, knows about the updates of a target."""
+
+    def holds_mark(self, tx: Tx, team_id: str, now: datetime) -> object:
+        """Return a value that changes with the holds of a team."""
+
+    def offered(self, tx: Tx, kept: Upkeep) -> Collection[str]:
+        """Return the packages for which a target's last check has found an update."""
+
+    def held(self, tx: Tx, kept: Upkeep, names: Collection[str], now: datetime) -> Mapping[str, str]:
+        """Return why some packages of a target are held, by name."""
+
+
+class _Due(NamedTuple):
+    target: Target
+    #: The basis that is stored; if it differs when the result is written, another control plane was faster.
+    before: str
+
+
+@dataclass
+class Matcher:
+    """The matching of one control plane."""
+
+    database: Database
+    supply: Supply
+    clock: Callable[[], datetime]
+    _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _mark: object = None
+    #: Monotonic times: when the last round ended, and until when it rests.
+    _ended: float = 0
+    _rests_until: float = 0
+
+    async def round(self) -> float:
+        """Match if something has changed; return the seconds until the next look."""
+        if (rest := self._rests_until - time.monotonic()) > 0:
+            return rest
+        mark = await self.database.read(self._read_mark)
+        if mark is not None and (mark != self._mark or time.monotonic() - self._ended > FULL_INTERVAL):
+            await self.run()
+        return LOOK_INTERVAL
+
+    async def run(self) -> None:
+        """Bring all findings up to date."""
+        async with self._lock:
+            began, mark = time.monotonic(), await self.database.read(self._read_mark)
+            if mark is None:
+                return
+            teams, due, gone = await self.database.read(self._plan)
+            for start in range(0, len(due), STEP):
+                seen = await self.database.read(partial(self._observe, due=due[start : start + STEP]))
+                await self.database.write(partial(_record, seen=seen, now=self.clock()), durable=False)
+            for start in range(0, len(gone), STEP):
+                await self.database.write(partial(_forget, ids=gone[start : start + STEP], now=self.clock()))
+            for team_id in teams:
+                found = await self.database.read(partial(totals.compute, team_id=team_id, now=self.clock()))
+                await self.database.write(partial(totals.save, totals=found, now=self.clock()))
+            self._mark, self._ended = mark, time.monotonic()
+            self._rests_until = self._ended + min(LONGEST_REST, REST_FACTOR * (self._ended - began))
+
+    def _read_mark(self, tx: Tx) -> object:
+        """Return a value that changes with most that matching depends on; None without any advisories."""
+        feeds = [(row.digest, row.fetched_at) for row in feed_store.every(tx).values() if row.digest]
+        if not feeds:
+            return None
+        accepted = [row.id for row in acceptance_store.of_teams(tx, team_store.every(tx), self.clock())]
+        return feeds, accepted, exposure_store.change_mark(tx)
+
+    def _plan(self, tx: Tx) -> tuple[list[str], list[_Due], list[str]]:
+        """Return all teams, the targets to match, and the ids of those that are gone."""
+        now, teams, stored = self.clock(), team_store.every(tx), exposure_store.targets(tx, None)
+        feeds = [row.digest for row in feed_store.every(tx).values() if row.digest and row.name != epss.FEED.name]
+        shared = {team: (feeds, self.supply.holds_mark(tx, team, now)) for team in teams}
+        due = []
+        for found in target.of_teams(tx, teams):
+            row, installed, before = found.row, found.installed, stored.pop(found.row.id, None)
+            row.coverage, row.why = target.coverage_of(tx, installed, now)
+            if installed:
+                row.release, row.checked_at = matching.release_of(installed), installed.seen_at
+            row.basis = _digest(row, found.tags, found.kept and found.kept.body, shared[row.team_id])
+            if before is None or before.basis != row.basis:
+                row.open, row.exploited = (before.open, before.exploited) if before else (0, 0)
+                due.append(_Due(found, before.basis if before else ""))
+        return teams, due, list(stored)
+
+    def _observe(self, tx: Tx, due: Sequence[_Due]) -> list[tuple[_Due, Observation | None]]:
+        knowledge, seen = matching.knowledge_of(tx), list[tuple[_Due, Observation | None]]()
+        for one in due:
+            row, kept, installed = one.target.row, one.target.kept, one.target.installed
+            match = installed and knowledge.match(tx, installed)
+            if not (kept and installed and match):
+                if row.coverage == "covered":  # its set has been deleted meanwhile
+                    row.coverage, row.why = "unknown", target.NO_PACKAGES
+                seen.append((one, None))
+                continue
+            row.not_covered = " ".join(match.not_covered)
+            row.unfixed = " ".join(sorted({verdict.component.name for verdict in match.verdicts if verdict.unfixed}))
+            if match.not_covered and row.coverage == "covered":
+                row.coverage = "partial"
+                row.why = f"No feed describes {counted(len(match.not_covered), 'package')} from other sources."
+            needs_restart = bool(kept.body.get("services") or kept.body.get("reboot_required"))
+            findings = self._with_obstacles(tx, kept, match.findings())
+            seen.append((one, Observation(installed, match, findings, needs_restart)))
+        return seen
+
+    def _with_obstacles(
+        self, tx: Tx, kept: Upkeep, findings: dict[tuple[str, str], Finding]
+    ) -> dict[tuple[str, str], Finding]:
+        """Mark the fixes that are held, and those that the target's repositories offer or lack."""
+        fixable = {key: one for key, one in findings.items() if one.state in {"fix_available", "needs_subscription"}}
+        if not fixable:
+            return findings
+        offered = set(self.supply.offered(tx, kept))
+        held = self.supply.held(tx, kept, {name for one in fixable.values() for name in one.binaries}, self.clock())
+        for key, one in fixable.items():
+            is_offered = not offered.isdisjoint(one.binaries)
+            if name := next((name for name in one.binaries if name in held), ""):
+                findings[key] = one._replace(state="held", note=f"{name} is held: {held[name]}")
+            elif one.state == "needs_subscription" and is_offered:
+                findings[key] = one._replace(note=f"{one.note} An update is pending, which may be that one.")
+            elif one.state == "fix_available" and not is_offered:
+                findings[key] = one._replace(note="Its repositories offered no update at its last check.")
+        return findings
+
+
+def _digest(*parts: Any) -> str:
+    return hashlib.sha256(repr(parts).encode()).hexdigest()
+
+
+def _record(tx: Tx, seen: Sequence[tuple[_Due, Observation | None]], now: datetime) -> None:
+    tx.lock("exposures")
+    ids = [one.target.row.id for one, _ in seen]
+    stored, before = exposure_store.targets(tx, None, ids), defaultdict[str, list[Exposure]](list)
+    for old in exposure_store.open_on(tx, ids):
+        before[old.target_id].append(old)
+    rows: list[MatchedTarget] = []
+    changed: list[Exposure] = []
+    for one, observation in seen:
+        row = one.target.row
+        if (stored[row.id].basis if row.id in stored else "") == one.before:
+            rows.append(row)
+            changed += history.changes(row, observation, before[row.id], now)
+    exposure_store.put_targets(tx, rows)
+    exposure_store.save(tx, changed)
+
+
+def _forget(tx: Tx, ids: Sequence[str], now: datetime) -> None:
+    tx.lock("exposures")
+    exposure_store.save(tx, list(history.of_gone(exposure_store.open_on(tx, ids), now)))
+    exposure_store.drop_targets(tx, ids)

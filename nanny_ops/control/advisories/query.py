@@ -1,0 +1,257 @@
+"""What people are shown: CVEs, their states on hosts and guests, and what is not known."""
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import cast, get_args
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.advisories import acceptance, component, matching, target, totals
+from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
+from nanny_ops.control.advisories.feeds import content as feed_content
+from nanny_ops.control.advisories.feeds.content import SEVERITIES, Facts
+from nanny_ops.control.advisories.matching import Finding
+from nanny_ops.control.advisories.store import acceptance_store, exposure_store, feed_store
+from nanny_ops.control.advisories.store.exposure_store import COUNTED, Exposure, MatchedTarget, Total, TotalFilter
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.clock import stamp_optional
+from nanny_ops.protocol.cve import AdvisoryFeed, Coverage, Cve, CveCoverage, CveFinding, CveRow, CveState, CveTarget
+from nanny_ops.protocol.plural import counted
+
+STATES: tuple[CveState, ...] = get_args(CveState)
+NO_ADVISORIES = (
+    "There are no advisories, so nothing is known. An admin switches them on with the setting advisory_feeds, or "
+    "imports a bundle with 'nanny-ops cve import'."
+)
+
+
+def page(tx: Tx, person: Person, wanted: TotalFilter, limit: int, offset: int) -> tuple[list[CveRow], int]:
+    """Return a page of the CVEs in a person's teams, the most urgent first, and their number."""
+    rows, total = exposure_store.page(tx, person.teams, wanted, totals.CRITICAL, limit, offset)
+    facts = matching.knowledge_of(tx).facts(tx, [row.cve for row in rows])
+    return [_row(row, facts[row.cve]) for row in rows], total
+
+
+def coverage(tx: Tx, person: Person, now: datetime) -> CveCoverage:
+    """Return what the lists of CVEs cannot tell."""
+    if not _has_advisories(tx):
+        return CveCoverage(targets={"unknown": len(target.of_teams(tx, person.teams))}, warnings=[NO_ADVISORIES])
+    counts, stored = exposure_store.count_targets(tx, person.teams), feed_store.every(tx)
+    needed = feed_catalogue.needed_by(exposure_store.releases(tx, person.teams))
+    warnings = [problem for feed in needed if (problem := target.problem_of(feed, stored, now))]
+    warnings += [] if counts else ["No host or guest has been matched yet."]
+    sentences: dict[Coverage, str] = {
+        "unknown": "The state of {} is unknown.",
+        "not_covered": "No current feed describes the release of {}.",
+        "partial": "No feed describes some packages of {}, such as Proxmox's own.",
+    }
+    for name, sentence in sentences.items():
+        if name in counts:
+            warnings.append(sentence.format(counted(counts[name], "host or guest", "hosts and guests")))
+    return CveCoverage(targets=counts, warnings=warnings)
+
+
+def feeds(tx: Tx, person: Person, now: datetime) -> list[AdvisoryFeed]:
+    """Return the feeds that were ever tried, and those that the person's hosts and guests need."""
+    stored, found = feed_store.every(tx), []
+    needed = feed_catalogue.needed_by(exposure_store.releases(tx, person.teams))
+    for name in sorted({*stored, *(feed.name for feed in needed)}):
+        row = stored.get(name) or feed_store.StoredFeed(name)
+        is_stale = bool(target.problem_of(feed_catalogue.named(name), stored, now))
+        found.append(
+            AdvisoryFeed(
+                name=name,
+                state="missing" if not row.digest else "stale" if is_stale else "current",
+                source=row.source,
+                entries=row.entries,
+                fetched_at=stamp_optional(row.fetched_at),
+                changed_at=stamp_optional(row.changed_at),
+                error=row.error,
+                warning=row.warning,
+            )
+        )
+    return found
+
+
+def targets(tx: Tx, person: Person, wanted: Coverage | None) -> list[MatchedTarget]:
+    """Return the hosts and guests, those with the most exploited and open CVEs first."""
+    rows = [row for row in _targets(tx, person.teams).values() if wanted in (None, row.coverage)]
+    return sorted(rows, key=lambda row: (-row.exploited, -row.open, row.coverage == "covered", row.name, row.id))
+
+
+def describe_target(row: MatchedTarget) -> CveTarget:
+    """Return a host or guest as the API shows it; without data it has no counts, unless holes were seen before."""
+    is_counted = row.coverage in {"covered", "partial"} or bool(row.open)
+    return CveTarget(
+        target_id=row.id,
+        target=_kind(row.target),
+        name=row.name,
+        node=row.node,
+        system=row.release.replace(":", " ").strip(),
+        coverage=row.coverage,
+        why=row.why,
+        not_covered=row.not_covered.split(),
+        open=row.open if is_counted else None,
+        exploited=row.exploited if is_counted else None,
+        checked_at=stamp_optional(row.checked_at),
+    )
+
+
+def of_target(
+    tx: Tx, person: Person, key: str, now: datetime, *, everything: bool = False
+) -> tuple[CveTarget, list[CveFinding]]:
+    """Return a host or guest with its findings, the most urgent first. Raises NotFound."""
+    row = exposure_store.targets(tx, person.teams, [key]).get(key) or target.visible(tx, person, key)
+    knowledge = matching.knowledge_of(tx)
+    holes: list[Exposure | Finding] = [*exposure_store.open_on(tx, [key])]
+    holes += knowledge.unfixed(tx, row.release, row.unfixed.split()) if everything else ()
+    facts, reasons = knowledge.facts(tx, {hole.cve for hole in holes}), _reasons(tx, [row.team_id], now)
+    found = [_finding(row, hole, facts[hole.cve], reasons) for hole in holes]
+    found = [one for one in found if everything or _is_open(one)]
+    found.sort(key=_urgency, reverse=True)
+    return describe_target(row if _has_advisories(tx) else replace(row, why=NO_ADVISORIES)), found
+
+
+def show(tx: Tx, person: Person, cve: str, now: datetime) -> tuple[Cve, list[CveFinding]]:
+    """Return a CVE, and its state on every host and guest of a person's teams, the most urgent first."""
+    rows, facts = _targets(tx, person.teams), matching.knowledge_of(tx).facts(tx, [cve])[cve]
+    reasons, found = _reasons(tx, person.teams, now), dict[str, CveFinding]()
+    holes: list[tuple[str, Exposure | Finding]] = [*_unfixed(tx, cve, facts, rows.values())]
+    holes += [
+        (hole.target_id, hole) for hole in exposure_store.open_to(tx, person.teams, cve) if hole.target_id in rows
+    ]
+    for key, hole in sorted(holes, key=lambda pair: -STATES.index(pair[1].state)):  # the most urgent one stays
+        found[key] = _finding(rows[key], hole, facts, reasons)
+    packages = sorted({hole.package for _, hole in holes}) or list(facts.packages)
+    severity = feed_content.highest(*{one.severity for one in found.values()} or {facts.severity})
+    states: dict[tuple[str, ...], tuple[CveState, str]] = {}
+    for row in rows.values():
+        if row.id not in found:
+            if (alike := (row.coverage, row.why, row.release, row.not_covered)) not in states:
+                states[alike] = _state_without_finding(row, facts)
+            (state, note), names = states[alike], {"target_id": row.id, "target": _kind(row.target), "name": row.name}
+            found[row.id] = CveFinding(cve=cve, state=state, note=note, **names)
+    if any(map(component.is_kernel, facts.packages)):
+        _lend_kernels(rows, found)
+    counts = Counter(one.state for one in found.values())
+    accepted = [row for row in acceptance_store.of_teams(tx, person.teams, now) if row.cve == cve]
+    return Cve(
+        cve=cve,
+        summary=facts.summary,
+        severity=severity,
+        exploited=facts.exploited,
+        epss=facts.epss,
+        packages=packages[: totals.MAX_PACKAGES],
+        targets={state: counts[state] for state in STATES if counts[state]},
+        listed=facts != Facts(),
+        acceptances=[acceptance.to_response(row, now) for row in accepted],
+    ), sorted(found.values(), key=lambda one: (STATES.index(one.state), one.name, one.target_id))
+
+
+def _has_advisories(tx: Tx) -> bool:
+    return any(row.digest for row in feed_store.every(tx).values())
+
+
+def _targets(tx: Tx, teams: Collection[str]) -> dict[str, MatchedTarget]:
+    if _has_advisories(tx):
+        return exposure_store.targets(tx, teams)
+    return {one.row.id: replace(one.row, why="There are no advisories.") for one in target.of_teams(tx, teams)}
+
+
+def _row(row: Total, facts: Facts) -> CveRow:
+    return CveRow(
+        cve=row.cve,
+        summary=facts.summary,
+        severity=SEVERITIES[row.severity],
+        exploited=bool(row.exploited),
+        epss=facts.epss,
+        packages=row.packages.split(),
+        targets={cast("CveState", state): count for state, count in zip(COUNTED, row.counts, strict=True) if count},
+    )
+
+
+def _reasons(tx: Tx, teams: Collection[str], now: datetime) -> dict[tuple[str, str], str]:
+    """Return the notes of acceptances, by CVE and the id of the target or of its team."""
+    return {
+        (row.cve, row.target_id or row.team_id): f"Until {row.until.date()}: {row.reason}"
+        for row in acceptance_store.of_teams(tx, teams, now)
+    }
+
+
+def _finding(
+    row: MatchedTarget, hole: Exposure | Finding, facts: Facts, reasons: Mapping[tuple[str, str], str]
+) -> CveFinding:
+    reason = reasons.get((hole.cve, row.id)) or reasons.get((hole.cve, row.team_id))
+    return CveFinding(
+        cve=hole.cve,
+        state="accepted" if reason else hole.state,
+        note=reason or hole.note,
+        target_id=row.id,
+        target=_kind(row.target),
+        name=row.name,
+        package=hole.package,
+        version=hole.version,
+        fixed_version=hole.fixed_version,
+        severity=hole.severity,
+        exploited=facts.exploited,
+        epss=facts.epss,
+        first_seen_at=stamp_optional(hole.first_seen_at) if isinstance(hole, Exposure) else None,
+    )
+
+
+def _unfixed(tx: Tx, cve: str, facts: Facts, rows: Iterable[MatchedTarget]) -> Iterable[tuple[str, Finding]]:
+    """Yield the ids of the targets that have a CVE without a fix, each with its finding."""
+    by_release: dict[str, Sequence[Finding]] = {}
+    for row in rows:
+        if row.unfixed and row.release not in by_release:
+            by_release[row.release] = list(matching.knowledge_of(tx).unfixed(tx, row.release, facts.packages, cve))
+        names = f" {row.unfixed} "
+        yield from ((row.id, hole) for hole in by_release.get(row.release, ()) if f" {hole.package} " in names)
+
+
+def _state_without_finding(row: MatchedTarget, facts: Facts) -> tuple[CveState, str]:
+    """Return ``not_affected`` only if a current feed of the target's own distribution has looked at the CVE."""
+    if row.coverage in {"unknown", "not_covered"}:
+        return cast("CveState", row.coverage), row.why
+    system, others = row.release.partition(":")[0], row.not_covered.split()
+    if alike := [name for name in others if any(_is_alike(name, package) for package in facts.packages)]:
+        return "not_covered", f"No feed describes its build of {join_names(alike)}."
+    if not {system, row.release}.intersection(facts.listed_by):
+        whole = component.DISTRIBUTIONS[system].lists_unfixed
+        return "unknown", f"The feed of its distribution {'does not list it' if whole else 'lists no fix for it'}."
+    return "not_affected", f"Not covered there: {join_names(others)}." if others else ""
+
+
+def _is_alike(name: str, package: str) -> bool:
+    """Check whether another build may be of this package, as ``pve-qemu-kvm`` is of ``qemu``."""
+    if component.is_kernel(name) or component.is_kernel(package):
+        return component.is_kernel(name) and component.is_kernel(package)
+    first, second = (text.partition(".")[0].rstrip("0123456789-") for text in (name, package))
+    return first in second or second in first
+
+
+def _lend_kernels(rows: Mapping[str, MatchedTarget], found: dict[str, CveFinding]) -> None:
+    """Give each container the state of its node's kernel."""
+    for key, row in rows.items():
+        if row.target.startswith("lxc:") and not found[key].package:
+            own, host = found[key], found.get(row.host_id)
+            note = f"It runs the kernel of its node {row.node}."
+            lent = host or replace(own, state="unknown", note="No agent runs there.")
+            found[key] = replace(
+                lent, target_id=key, target=own.target, name=own.name, note=f"{note} {lent.note}".strip()
+            )
+
+
+def _is_open(one: CveFinding) -> bool:
+    is_urgent = totals.is_urgent(one.severity, exploited=one.exploited, has_fix=bool(one.fixed_version))
+    return is_urgent and one.state != "accepted"
+
+
+def _urgency(one: CveFinding) -> tuple[bool, bool, float, int, str]:
+    return one.exploited, one.severity == "critical", one.epss or 0, totals.RANKS[one.severity], one.cve
+
+
+def _kind(key: str) -> str:
+    return "host" if key.startswith("host:") else key

@@ -1,0 +1,1 @@
+"""SQL of advisories and of what matching has found."""

@@ -1,0 +1,116 @@
+"""The hosts and guests that are matched, and how far the advisories cover each."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.advisories import matching
+from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
+from nanny_ops.control.advisories.feeds.feed import Feed
+from nanny_ops.control.advisories.store import feed_store
+from nanny_ops.control.advisories.store.exposure_store import MatchedTarget
+from nanny_ops.control.advisories.store.feed_store import StoredFeed
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.fleet.installed import Installed
+from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.cve import Coverage
+from nanny_ops.protocol.patch_report import System
+
+#: How long the packages of a target, and a feed that cannot be fetched, count as known.
+STALE = timedelta(days=7)
+#: How long a busy feed may stay the same.
+QUIET = timedelta(days=30)
+NO_PACKAGES = "Its installed packages are not known; check it for updates, with an agent of this release."
+NOT_MATCHED = "It has not been matched against advisories."
+
+
+@dataclass(frozen=True)
+class Target:
+    """A host or guest with all that its matching depends on."""
+
+    row: MatchedTarget
+    tags: tuple[str, ...]
+    kept: Upkeep | None
+    #: None if its packages are unknown.
+    installed: Installed | None
+
+
+def of_teams(tx: Tx, teams: Collection[str]) -> list[Target]:
+    """Return the hosts with an agent, and the guests that are not templates; their coverage is still unknown."""
+    kept, hosts = patch_status_store.of_teams(tx, teams), selection_store.reporting(tx, teams)
+    rows: list[tuple[MatchedTarget, tuple[str, ...]]] = []
+    for agent in agent_store.page(tx, teams, patch_status.MAX_ROWS, 0)[0]:
+        if agent.status != "revoked":
+            place = agent.cluster_pk or agent.id, host_key(agent.id)
+            rows.append((_row(agent.id, agent.team_id, place, agent.hostname, agent.hostname), tuple(agent.tags)))
+    for guest in selection_store.guest_summaries(tx, teams):
+        if not guest.template:
+            row = _row(guest.id, guest.team_id, (guest.scope, f"{guest.kind}:{guest.vmid}"), guest.name, guest.node)
+            row.host_id = hosts.get((guest.scope, guest.node), "") if guest.kind == "lxc" else ""
+            rows.append((row, (guest.tags,)))
+    trusted = {None, *(row.id for row, _ in rows)}  # what a revoked agent has reported does not count
+    found = [(row, tags, kept.get((row.scope, row.target))) for row, tags in rows]
+    return [
+        Target(row, tags, status, installed_on(status) if status and status.agent_id in trusted else None)
+        for row, tags, status in found
+    ]
+
+
+def installed_on(kept: Upkeep | None) -> Installed | None:
+    """Return the packages of a target; None before its first whole check, and after a rollback."""
+    found = fleet_installed.of(kept) if kept and kept.looked_at is not None else None
+    return replace(found, in_container=True) if found and found.target.startswith("lxc:") else found
+
+
+def visible(tx: Tx, person: Person, key: str) -> MatchedTarget:
+    """Return a guest or an agent's host of the person's teams, as it is before its matching. Raises NotFound."""
+    if guest := proxmox_store.guest(tx, key, person.teams):
+        return _row(key, guest.team_id, (guest.scope, f"{guest.kind}:{guest.vmid}"), guest.name, guest.node)
+    if agent := agent_store.get(tx, key, person.teams):
+        return _row(key, agent.team_id, (agent.cluster_pk or key, host_key(key)), agent.hostname, agent.hostname)
+    raise NotFound(f"There is no guest or agent '{key[:64]}'.")
+
+
+def coverage_of(tx: Tx, installed: Installed | None, now: datetime) -> tuple[Coverage, str]:
+    """Return whether current advisories describe the release of a target, and if not, why."""
+    if installed is None:
+        return "unknown", NO_PACKAGES
+    release, stored = matching.release_of(installed), feed_store.every(tx)
+    feeds, (system, _, version) = feed_catalogue.of_release(release), installed.system.partition(" ")
+    if not feeds:
+        return "not_covered", f"No feed describes {installed.system or 'its system'}."
+    if problem := next(filter(None, (problem_of(feed, stored, now) for feed in feeds)), ""):
+        return "unknown", problem
+    if not any(release in stored[feed.name].releases for feed in feeds):
+        return "not_covered", f"The feed {feeds[0].name} does not describe {installed.system}, or no longer."
+    end = fleet_end_of_life.get_status(System(id=system, version=version), now.date(), end_of_life_store.fetched(tx))
+    if end.state == "ended":
+        return "not_covered", f"The support of {installed.system} ended on {end.day}; newer holes may not be listed."
+    if now - installed.seen_at > STALE:
+        return "unknown", f"Its packages were last checked on {installed.seen_at.date()}."
+    if not (installed.kernel or installed.in_container):
+        return "unknown", "Its running kernel is not known until its next check."
+    return "covered", ""
+
+
+def problem_of(feed: Feed, stored: Mapping[str, StoredFeed], now: datetime) -> str:
+    """Return a sentence if a feed is missing or stale."""
+    row = stored.get(feed.name)
+    if row is None or row.fetched_at is None or row.changed_at is None:
+        return f"The feed {feed.name} has not been fetched or imported."
+    if now - row.fetched_at > STALE:
+        return f"The feed {feed.name} is stale: it is from {row.fetched_at.date()}."
+    if feed.is_busy and now - row.changed_at > QUIET:
+        return f"The feed {feed.name} is stale: its source has not changed since {row.changed_at.date()}."
+    return ""
+
+
+def _row(key: str, team_id: str, place: tuple[str, str], name: str, node: str) -> MatchedTarget:
+    return MatchedTarget(key, team_id, *place, name or place[1], node, "", "", "unknown", NOT_MATCHED)

@@ -1,0 +1,46 @@
+"""For the matching of advisories: which updates a target is offered, and which of them are held."""
+
+from collections.abc import Collection
+from datetime import datetime
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching import hold, package
+from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
+from nanny_ops.control.patching.store import hold_store, package_store
+
+
+def holds_mark(tx: Tx, team_id: str, now: datetime) -> object:
+    """Return a value that changes with the holds of a team."""
+    return [row.id for row in hold_store.active(tx, team_id, now)]
+
+
+def offered(tx: Tx, kept: Upkeep) -> Collection[str]:
+    """Return the packages for which a target's last check has found an update."""
+    return _pending(tx, kept).keys()
+
+
+def held(tx: Tx, kept: Upkeep, names: Collection[str], now: datetime) -> dict[str, str]:
+    """Return why some packages of a target are held, here or in its package manager, by name."""
+    pending, agent = _pending(tx, kept), agent_store.find(tx, kept.agent_id or "")
+    found = {name: f"{package.describe_reason(why)}." for name, why in pending.items() if why in {"held", "pinned"}}
+    if agent and (rows := hold_store.active(tx, kept.team_id, now)):
+        target = _target(kept)
+        vmid = None if target == "host" else int(target.partition(":")[2])
+        guest = hold_store.tagged(tx, [kept.scope], [vmid]).get((kept.scope, vmid)) if vmid else None
+        reasons = {one.name: one.reason for one in hold.of(rows, agent, guest, target)}
+        found |= {name: reasons[pattern] for name in names if (pattern := first_match(name, reasons))}
+    return found
+
+
+def _pending(tx: Tx, kept: Upkeep) -> dict[str, str]:
+    """Return why each pending update was left, by the name of its package."""
+    rows = tx.found(
+        ("pending", kept.scope, kept.target), lambda: package_store.pending_of(tx, kept.agent_id or "", _target(kept))
+    )
+    return {ARCHITECTURE.sub("", row.name): row.left_because for row in rows}
+
+
+def _target(kept: Upkeep) -> str:
+    return "host" if kept.target.startswith("host:") else kept.target

@@ -1,0 +1,160 @@
+"""When a hole was first seen, its fix installed and the new code running; holds, acceptances and the event."""
+
+import asyncio
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.admin import retention
+from nanny_ops.control.advisories import acceptance
+from nanny_ops.control.advisories.matcher import Matcher
+from nanny_ops.control.db.tables.core import events
+from nanny_ops.control.patching import hold_admin, update_supply
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.cve import CveAcceptanceRequest
+from nanny_ops.protocol.package_exception import ExceptionRequest
+from tests.fakes import advisory_feeds as feeds
+from tests.fakes.advisory_feeds import fixed, unfixed
+from tests.unit.control.advisories.site import OPERATOR, A, B, CveSite, package
+
+OLD, NEW = (package("libssl3", version, "openssl") for version in ("3.0.1-1", "3.0.2-1"))
+HOUR = timedelta(hours=1)
+
+
+@pytest.fixture
+def exposed(site: CveSite) -> CveSite:
+    site.load("debian", feeds.debian({"openssl": {A: fixed("3.0.2-1"), B: unfixed()}}))
+    site.check("g100", OLD)
+    return site
+
+
+def accept(site: CveSite, cve: str = A, until: str = "2026-12-03", **more: Any) -> Any:
+    request = CveAcceptanceRequest(**{"cve": cve, "reason": "Not reachable", "until": until, **more})
+    added = site.database.write_now(lambda tx: acceptance.add(tx, OPERATOR, request, site.now))
+    site.match()
+    return added
+
+
+def announced(site: CveSite) -> list[list[str]]:
+    query = events.select().where(events.c.kind == "cve.exposed").order_by("seq")
+    rows = site.database.read_now(lambda tx: tx.connection.execute(query).all())
+    return [[one["cve"] for one in row.payload["record"]["detail"]["cves"]] for row in rows]
+
+
+def test_a_hole_is_closed_when_the_new_code_runs(exposed: CveSite) -> None:
+    began = exposed.now
+    exposed.now += HOUR
+    exposed.check("g100", NEW, order_id="patch-1", stale={"nginx.service": ["libssl3"], "cron.service": ["libc6"]})
+    found = exposed.shown(A)["g100"]
+    assert (found.state, found.note) == ("not_running", "The old code still runs in nginx.service.")
+    exposed.now += HOUR
+    exposed.check("g100", NEW, package("other", "1"), order_id="patch-2", stale={"cron.service": ["libc6"]})
+    (row,) = exposed.history()
+    assert (row.first_seen_at, row.installed_at, row.closed_at) == (began, began + HOUR, began + 2 * HOUR)
+    assert (row.order_id, row.closed_as, exposed.listed()) == ("patch-1", "fixed", [])
+
+
+def test_a_hole_that_returns_is_a_new_row(exposed: CveSite) -> None:
+    exposed.check("g100", NEW)
+    exposed.check("g100", OLD)
+    assert [row.closed_as for row in exposed.history()] == ["fixed", ""]
+
+
+def test_what_was_not_fixed_is_not_recorded_as_fixed(exposed: CveSite) -> None:
+    for packages in ([package("other", "1")], [OLD], [OLD._replace(origin="Other")], [OLD]):
+        exposed.check("g100", *packages)
+    exposed.check("g101", OLD)
+    del exposed.fleet.guests[101]
+    for _ in range(12):
+        exposed.fleet.says("pve1")
+    exposed.match()
+    exposed.load("debian", feeds.debian({"openssl": {A: fixed("0"), B: unfixed()}}))
+    assert [(row.closed_as, row.installed_at) for row in exposed.history()] == [
+        (word, None) for word in ("removed", "not_covered", "withdrawn", "gone")
+    ]
+
+
+def test_the_kernel_stays_open_until_a_check_after_the_reboot(site: CveSite) -> None:
+    site.load("debian", feeds.debian({"linux": {A: fixed("6.1.76-1")}}))
+    old, new = (
+        package("linux-image-6.1.0-17-amd64", "6.1.69-1", "linux"),
+        package("linux-image-6.1.0-18-amd64", "6.1.76-1", "linux"),
+    )
+    site.check("g200", old, new, kernel="6.1.0-17-amd64", order_id="patch-1")
+    site.check("g200", old, new, kernel="")
+    assert (site.states("g200"), site.of("g200")[0].coverage) == ({A: "not_running"}, "unknown")
+    site.check("g200", old, new, kernel="6.1.0-18-amd64")
+    assert [(row.closed_as, row.order_id) for row in site.history()] == [("fixed", "patch-1")]
+
+
+def test_a_hold_shows_at_once(exposed: CveSite) -> None:
+    request = ExceptionRequest(
+        package="libssl*", reason="The vendor says so.", scope="guest", guest_id=exposed.ids["g100"]
+    )
+    exposed.check("g101", OLD)
+    exposed.database.write_now(lambda tx: hold_admin.add(tx, OPERATOR, request, exposed.now))
+    exposed.match()
+    assert exposed.listed()[0].targets == {"fix_available": 1, "held": 1}
+    assert exposed.shown(A)["g100"].note == "libssl3 is held: The vendor says so."
+
+
+def test_an_accepted_risk_returns_on_its_day(exposed: CveSite) -> None:
+    exposed.check("g101", OLD)
+    accept(exposed, target_id=exposed.ids["g100"])
+    assert exposed.listed()[0].targets == {"fix_available": 1, "accepted": 1}
+    assert exposed.shown(A)["g100"].note == "Until 2026-12-03: Not reachable"
+    accept(exposed, A.lower())
+    assert (exposed.listed(), exposed.of("g101")[0].open, exposed.listed(state="accepted")[0].targets) == (
+        [],
+        0,
+        {"accepted": 2},
+    )
+    exposed.now += timedelta(days=2)
+    exposed.match()
+    assert exposed.listed()[0].targets == {"fix_available": 2}
+
+
+def test_an_acceptance_needs_an_id_a_reason_and_an_end(exposed: CveSite) -> None:
+    for wrong in (
+        {"cve": "openssl"},
+        {"reason": " "},
+        {"until": "soon"},
+        {"until": "2026-01-01"},
+        {"until": "2030-01-01"},
+    ):
+        with pytest.raises(ValidationFailed):
+            accept(exposed, **wrong)
+    assert "No feed lists CVE-2099-9999" in accept(exposed, "2099\N{EN DASH}9999").hint
+
+
+def test_one_event_announces_a_new_exploited_or_critical_hole(exposed: CveSite) -> None:
+    assert announced(exposed) == []
+    exposed.load("kev", feeds.kev(A, B))
+    exposed.check("g101", OLD)
+    assert announced(exposed) == [[B, A]]
+    exposed.load("almalinux", feeds.osv(("CVE-2099-7777", "Critical: tar", {"tar": "2-1.el9"})))
+    exposed.check("g101", package("tar", "1-1.el9", origin="AlmaLinux"), system="almalinux 9")
+    assert announced(exposed)[1:] == [["CVE-2099-7777"]]
+
+
+def test_two_control_planes_record_a_hole_once(site: CveSite) -> None:
+    site.load("debian", feeds.debian({"openssl": {A: fixed("3.0.2-1")}}))
+    site.match = lambda: None
+    site.check("g100", OLD)
+
+    async def both() -> None:
+        await asyncio.gather(*(Matcher(site.database, update_supply, lambda: site.now).round() for _ in range(2)))
+
+    asyncio.run(both())
+    assert len(site.history()) == 1
+
+
+def test_only_old_closed_rows_are_deleted(exposed: CveSite) -> None:
+    exposed.check("g100", NEW)
+    exposed.check("g101", OLD)
+    for days, left in ((729, 2), (731, 1)):
+        later = exposed.now + timedelta(days=days)
+        exposed.database.write_now(lambda tx, later=later: retention.delete_old(tx, Settings(), later))
+        assert len(exposed.history()) == left
