@@ -77,7 +77,8 @@ class CveCalls(Calls):
 
     def switch_advisory_feeds(self, *, on: bool) -> None:
         """Switch the fetching of feeds on or off. Raises Forbidden, and Conflict if the configuration decides."""
-        self._send("PATCH", "/api/settings", body={"advisory_feeds": "on" if on else "off"}, repeatable=True)
+        body = {"advisory_feeds": "on" if on else "off"}
+        decode_list(self._send("PATCH", "/api/settings", body=body, repeatable=True))
 
     def refresh_advisory_feeds(self, *, force: bool = False) -> list[wire_cve.AdvisoryFeed]:
         """Fetch the feeds now; one that fails has an ``error``. Raises Forbidden, Conflict if fetching is off."""

@@ -5,6 +5,7 @@ from nanny_ops.protocol.agent import Agent, AgentDetail
 from nanny_ops.protocol.alert import AlertNotification, AlertResults
 from nanny_ops.protocol.audit import AuditEntry
 from nanny_ops.protocol.chat import ChatEvent, ChatReceipt, ChatRequest, ChatSession
+from nanny_ops.protocol.cve import AdvisoryFeed, Cve, CveAcceptance, CveAcceptanceRequest, CveFinding, CveTarget
 from nanny_ops.protocol.drain import DrainResult, DrainSpec
 from nanny_ops.protocol.enrollment import (
     AgentIdentity,
@@ -104,6 +105,7 @@ REQUESTS = (
     RolloutRequest,
     PlanApprovalRequest,
     ExceptionRequest,
+    CveAcceptanceRequest,
     PlaybookRunRequest,
     PlayReportRequest,
     ScriptUpload,
@@ -195,6 +197,11 @@ ANSWERS = (
     RolloutPlan,
     RolloutTarget,
     PackageException,
+    Cve,
+    CveFinding,
+    CveTarget,
+    CveAcceptance,
+    AdvisoryFeed,
     Playbook,
     PlaybookRun,
     PlaybookScope,

@@ -25,6 +25,7 @@ PLAYBOOK = {
     "hello.meta.yml": "argument_specs: {Hello: {short_description: Greet, options: {}}}\nnanny_ops: {changes: false}\n",
 }
 DRY = {"mode": "dry-run"}
+CVE = "CVE-2099-0001"
 
 
 class Site:
@@ -184,6 +185,12 @@ class Site:
             },
             "schedules": lambda: terms | {"window": self.new("windows")},
             "package-exceptions": lambda: {"package": name, "reason": OURS, "scope": "host", "agent_id": self.agent},
+            "cve-acceptances": lambda: {
+                "cve": CVE,
+                "reason": OURS,
+                "until": stamp(now() + timedelta(days=1)),
+                "target_id": self.agent,
+            },
             "scripts": lambda: {"name": name, "content": "#!/bin/sh\n"},
             "signing-keys": self.key_request,
             "enrollment-tokens": lambda: {"name": name, **team},

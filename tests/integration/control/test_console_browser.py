@@ -15,6 +15,7 @@ pytestmark = pytest.mark.timeout(300)
 #: Pages that the test of hostile texts has no object for, and those that show no such text.
 NOT_FILLED = {
     "/console/chat/runs/{run_id}",
+    "/console/cves/{cve_id}",
     "/console/maintenances/{order_id}",
     "/console/playbook-runs/{run_id}",
     "/console/snapshots/{snapshot_id}/rollback",
@@ -29,6 +30,7 @@ WITHOUT_TEXTS = {
         for name in (
             "account",
             "batches",
+            "cves",
             "new-schedule",
             "new-window",
             "notifications",

@@ -14,8 +14,9 @@ import pytest
 from nanny_ops.control.assistant.registry import TOOLS
 from nanny_ops.protocol import signature
 from nanny_ops.protocol.clock import now, stamp
+from tests.fakes import advisory_feeds as feeds
 from tests.fakes.release import archive
-from tests.integration.control.rights_site import DRY, OURS, PLAYBOOK, PRINTED, TEAM, Site
+from tests.integration.control.rights_site import CVE, DRY, OURS, PLAYBOOK, PRINTED, TEAM, Site
 from tests.support import routers
 from tests.support.served_app import close_code, receive, serve_app
 
@@ -55,6 +56,7 @@ WRITES = {
     "/(results?|report|fail|acknowledge)$|^/api/(operations/|agent$|agent-schedule)": AGENT,
     "^/api/investigations(/.*/messages)?$": PATCHERS | AGENT,
     "/settings$|/teams(/{team_id})?$": ROOT,
+    "/advisory-feeds/": ROOT,
     "/endorsements": PATCHERS,
     "/team$|/(users|teams|signing-keys|llm-cache|notifications|playbook|settings/cache)|/tokens/{token_id}": ADMINS,
     "/enrollment|/join$|/agents/.*/(revoke|confirm)|^/api/auth$|^/device": ENROLLERS,
@@ -113,6 +115,9 @@ def value_of(site: Site, method: str, path: str, parameter: re.Match[str]) -> st
         "/agents/{agent_id}$": site.agent if method == "GET" else "",
         "{team_id}$": TEAM,
         "{number}$": "1",
+        "{cve_id}$": CVE,
+        "/cve-targets/{target_id}$": site.agent,
+        "/advisory-feeds/{name}$": "kev",
         "{action}$": "pause",
         "{collection}$": "scripts",
         "/playbooks/{name}$": "hello",
@@ -214,6 +219,8 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
     }
     if method == "GET":
         return {"params": first(queries, path)()}
+    if path.endswith("/advisory-feeds/{name}"):
+        return {"content": feeds.kev(CVE)}
     if path.endswith(("/documents", "/releases")):
         return {"content": name if "corpus" in path else archive(f"8.{name.rpartition('-')[2]}")}
     if re.search("/patches/.*/results?$", path):
@@ -262,7 +269,9 @@ def test_a_route_serves_only_those_who_may(site: Site, method: str, path: str) -
     url = re.sub("{.*?}", lambda parameter: value_of(site, method, path, parameter), path)
     request = content_of(site, method, path, url)
     sent = f"{url} {request}"
-    is_ours = bool(re.search(r"{(?!name|session_id|chat_id)", path) or re.search(f"{TEAM}|{site.agent}|thread_", sent))
+    is_ours = bool(
+        re.search(r"{(?!name|cve_id|session_id|chat_id)", path) or re.search(f"{TEAM}|{site.agent}|thread_", sent)
+    )
     wrong = {}
     # Those who may not go first: if one of them changed something, the request would be used up.
     for who in sorted(site.tokens, key=lambda who: who in allowed):

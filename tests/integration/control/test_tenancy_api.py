@@ -9,11 +9,13 @@ import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from datetime import timedelta
 from typing import Any
 
 import httpx
 import pytest
 
+from nanny_ops.protocol.clock import now, stamp
 from tests.fakes.release import archive
 from tests.integration.control import resources, snapshots
 from tests.integration.control.conftest import (
@@ -42,6 +44,8 @@ OPEN = {"/health", "/health/ready", "/metrics", "/api/auth", "/api/auth/device",
 OPEN |= {"/api/join/script", "/api/join/package"}
 #: Take no id: a chat's name is private to each person, so that any name is valid, and tools are the same for all.
 WITHOUT_ID = {"/api/events/{chat_id}", "/api/sessions/{session_id}", "/api/tools/{name}", "/api/tools/{name}/proposals"}
+#: Advisories are the same for all, too.
+WITHOUT_ID |= {"/api/advisory-feeds/{name}", "/api/cves/{cve_id}", "/api/cves/{cve_id}/targets"}
 #: Ids that are no secret, or numbers that any answer may contain.
 NOT_SECRET = {"key_id", "team_id", "reference_id", "option_id"}
 #: Finds the document of either team.
@@ -193,6 +197,8 @@ def team(
         "update_id": created(person, "/api/updates", {"agent_id": agent.id})["id"],
         "key_id": "0" * 32,
         "exception_id": created(person, "/api/package-exceptions", {"package": "nginx", "reason": "r"})["id"],
+        "target_id": agent.id,
+        "acceptance_id": created(person, "/api/cve-acceptances", accepted(agent.id))["id"],
         "run_id": run_and_cancelled(admin, team_id),
         "user_id": member(admin, team_id),
         "report_id": created(person, "/api/play-reports", PLAYED)["id"],
@@ -202,6 +208,11 @@ def team(
     for noun in ("clusters", "nodes", "guests", "storages", "tasks"):
         made.ids[noun] = person.get(f"/api/proxmox/{noun}").json()["items"][0]["id"]
     return made
+
+
+def accepted(target_id: str) -> dict[str, Any]:
+    """Return a request that accepts a risk."""
+    return {"cve": "CVE-2099-0001", "reason": "r", "until": stamp(now() + timedelta(days=1)), "target_id": target_id}
 
 
 def rebooted(server: Server, person: httpx.Client, stack: contextlib.ExitStack) -> str:
@@ -325,6 +336,7 @@ def test_no_body_names_what_is_another_teams(plane: Plane) -> None:
             ("/api/patches", {"agent_id": mine["agent_id"], "mode": "dry-run", "script_id": theirs["script_id"]}),
             ("/api/investigations", {"agent_id": theirs["agent_id"], "issue": "why is it slow at night"}),
             ("/api/reboots", {"agent_id": theirs["agent_id"]}),
+            ("/api/cve-acceptances", accepted(theirs["agent_id"])),
             ("/api/playbook-runs", {"playbook": "facts", "check": True, "team_id": other.team_id}),
             ("/api/prunes", {"agent_id": theirs["agent_id"], "keep": 0}),
             ("/api/investigations", {**turn, "investigation_id": theirs["investigation_id"]}),

@@ -41,7 +41,9 @@ def list_feeds(as_json: AsJson = False) -> None:
 def enable() -> None:
     """Let the control plane fetch advisories from the internet, now and every six hours."""
     with connect() as client:
-        client.switch_advisory_feeds(on=True)
+        is_on = {"name": "advisory_feeds", "value": "on"}.items()
+        if not any(is_on <= row.items() for row in client.rows("/api/settings")):  # the configuration may say so
+            client.switch_advisory_feeds(on=True)
     refresh()
 
 
