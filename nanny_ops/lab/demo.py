@@ -141,7 +141,7 @@ def _run_maintenance(home: Path, *, once: bool, port: int) -> None:
     logging.getLogger().setLevel(logging.ERROR)  # the agents run in this process, and would log each tick
     with nursery(home) as children:
         _print("Starting the control plane (SQLite, one process)")
-        stage = _control_plane(home, Path(sys.executable).parent, children, port, {})
+        stage = _control_plane(home, Path(sys.executable).parent, children, port, demo_maintenance.SETTINGS)
         _print("Starting three SIMULATED nodes with their agents; this machine is neither patched nor rebooted")
         with contextlib.closing(stage.http), demo_maintenance.running(stage.http, home):
             if not once:

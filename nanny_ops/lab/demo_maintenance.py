@@ -33,6 +33,8 @@ from nanny_ops.protocol.enrollment import RegisterWithToken, TokenAnswer
 
 PLAN = LabPlan(nodes=3, guests=6, real=0)
 POLICY = 'operations = ["patch", "reboot", "drain"]\n'
+#: Of the control plane: the guests of this cluster cannot be checked for updates.
+SETTINGS = {"NANNY_SURVEY_HOURS": "0"}
 #: Seconds that a simulated patch or reboot takes, and seconds until the agents must have reported.
 STEP_SECONDS, TIMEOUT = 6.0, 120
 TOUR = """\

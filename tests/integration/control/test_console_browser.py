@@ -88,12 +88,14 @@ def test_a_selection_survives_typing_another_name(plane: Server, open_console: O
 
 def test_guests_are_grouped_and_orders_exported(plane: Server, open_console: OpenConsole) -> None:
     page = open_console(plane.url)
-    page.goto("/console/guests")
+    page.goto("/console/guests?q=app-100")
     page.get_by_label("Group by node").check()
-    expect(page.locator("tr.group")).to_contain_text("2,500 guests")
+    expect(page.locator("tr.group")).to_contain_text("10 guests")
     page.get_by_label("Select app-1009").check()
     check_page(page, "guests-grouped")
     page.get_by_role("button", name="Dry run for selected").click()
+    expect(page.locator("h1")).to_have_text("Dry run of 1 guest")
+    expect(page.locator("#connection")).to_have_text("Live")
     page.keyboard.press("Control+k")
     page.keyboard.type("export orders\n")
     page.get_by_label("To", exact=True).fill("2020-01-01")

@@ -29,6 +29,7 @@ from nanny_ops.machine.verbs import (
     ProxmoxAccess,
     PruneJob,
     RebootJob,
+    RollbackJob,
     ScriptJob,
     StartJob,
 )
@@ -47,6 +48,7 @@ JOB = ScriptJob(
     output_cap=1000,
 )
 REBOOT = RebootJob(job_id="reboot-1", vmid=101, reason="", timeout_seconds=300)
+ROLLBACK = RollbackJob(job_id="rollback-1", vmid=101, snapshot="nanny-1", operation_id="op-1", timeout_seconds=60)
 PRUNE = PruneJob(
     job_id="prune-1", vmid=101, snapshots=[Doomed(name="nanny-1", operation_id="op-1")], timeout_seconds=60
 )
@@ -73,6 +75,16 @@ def lie_down(folder: Path, job_id: str = "op-1", **files: str) -> Path:
     for name, text in {"order.json": "{}", "stdout": "", "stderr": "", "lock": "", **files}.items():
         (job / name).write_text(text)
     return job
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "words"),
+    [("nanny-1", "mode apply"), ("before-upgrade", "not a snapshot of"), ("nanny-1/../x", "not a")],
+)
+def test_a_rollback_needs_a_policy_and_a_name_of_ours(tmp_path: Path, snapshot: str, words: str) -> None:
+    authorizer = Authorizer(tmp_path / "none.toml", Keyring(tmp_path / "a", tmp_path / "b", now), now)
+    with pytest.raises(VerbRefused, match=words):
+        make(tmp_path, authorizer).do(StartJob(job=replace(ROLLBACK, snapshot=snapshot)))
 
 
 def test_what_is_refused_leaves_nothing(tmp_path: Path) -> None:
@@ -132,8 +144,10 @@ def test_the_folder_does_not_grow_without_end(tmp_path: Path, monkeypatch: pytes
         make(tmp_path, Willing()).do(StartJob(job=JOB))
 
 
-@pytest.mark.parametrize("job", [REBOOT, PRUNE], ids=["reboot", "prune"])
-def test_one_that_is_allowed_is_begun_once_and_never_again(tmp_path: Path, job: RebootJob | PruneJob) -> None:
+@pytest.mark.parametrize("job", [REBOOT, PRUNE, ROLLBACK], ids=["reboot", "prune", "rollback"])
+def test_one_that_is_allowed_is_begun_once_and_never_again(
+    tmp_path: Path, job: RebootJob | PruneJob | RollbackJob
+) -> None:
     begun: list[str] = []
 
     def perform(verb: JobVerb, *, jobs_dir: Path) -> JobState:
@@ -144,7 +158,7 @@ def test_one_that_is_allowed_is_begun_once_and_never_again(tmp_path: Path, job: 
         return state
 
     policy = tmp_path / "policy.toml"
-    policy.write_text("operations = ['reboot', 'prune']\ntargets = [101]\n")
+    policy.write_text("operations = ['reboot', 'prune', 'patch']\ntargets = [101]\n")
     policy.chmod(0o600)
     authorizer = Authorizer(policy, Keyring(tmp_path / "a", tmp_path / "b", now), now)
     jobs = JobVerbs(tmp_path / "jobs", authorizer, CompletedJobs(tmp_path / "begun"), os.getegid(), perform)

@@ -113,7 +113,7 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
     def read(tx: Tx) -> dict[str, Any]:
         (row,) = order_history.with_names(tx, [order])
         detail = patch_kind.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
-        return {"row": row, "patch": detail, "left": patch_review.count_skipped(tx, [order])}
+        return {"row": row, "patch": detail, "left": patch_review.count_skipped(tx, [order]) if detail else []}
 
     values = await visit.control.database.read(read)
     progress = await read_progress(visit, order) if order.kind == "patch" else None

@@ -8,11 +8,12 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.machine.policy import Policy, report
 from nanny_ops.protocol.clock import stamp
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as, submit
+from tests.unit.control.batch_site import TEAM
 
 ORDER = {"kind": "rollback", "agent_id": "a1", "vmid": 100, "snapshot": "nanny-1"}
 
@@ -58,6 +59,20 @@ def test_only_our_snapshot_of_that_guest_is_used(fleet: TestClient, preview: str
 def test_an_older_agent_is_named(fleet: TestClient, preview: str) -> None:
     change(fleet, lambda tx: agent_store.change(tx, "a1", features=["patch", "prune"]))
     assert "Update the agent, or roll the guest back in Proxmox VE" in refusal(fleet, preview)
+
+
+@pytest.mark.parametrize(("kind", "warnings"), [("zfspool", 1), ("lvmthin", 0)])
+def test_newer_snapshots_on_zfs_are_named(
+    fleet: TestClient, preview: str, now: datetime, kind: str, warnings: int
+) -> None:
+    snapshots = [{"name": "early", "at": 4}, {"name": "nanny-1", "at": 5}, {"name": "mine", "at": 6}]
+    body = {"rootfs": "tank:subvol-100-disk-0,size=4G", "snapshots": snapshots}
+    tank = storage_store.Storage(
+        "s", TEAM, "c1", "c1", "pve1", "tank", kind, "available", False, "", 1, 9, "a1", now, now
+    )
+    change(fleet, lambda tx: inventory_store.mark_guests(tx, ["guest-100"], body=body))
+    change(fleet, lambda tx: storage_store.put(tx, [tank], []))
+    assert ["First remove mine in" in text for text in fleet.get(preview).json()["warnings"]] == [True] * warnings
 
 
 def test_the_guest_of_the_control_plane_is_left_alone(fleet: TestClient, preview: str) -> None:

@@ -36,6 +36,12 @@ def test_a_reboot_is_described_in_words(console: TestClient) -> None:
     assert "<dt>Timeout</dt><dd>5 min</dd>" in page
 
 
+def test_an_ended_order_that_is_no_patch_has_a_page(console: TestClient, fleet: TestClient) -> None:
+    order = fleet.post("/api/orders", json={"kind": "restart", "agent_id": "a1", "unit": "cron"}).json()["id"]
+    assert fleet.post(f"/api/orders/{order}/result", json={"outcome": "ok", "reason": "It was restarted."}).is_success
+    assert "It was restarted." in console.get(f"/console/orders/{order}").text
+
+
 def test_days_are_those_of_the_browser_and_both_count(console: TestClient, fleet: TestClient, now: datetime) -> None:
     order, zones = place_patch(fleet), ("Pacific/Kiritimati", "Pacific/Pago_Pago")
     days = [now.astimezone(ZoneInfo(zone)).date() for zone in zones]  # 25 hours apart, so never the same
