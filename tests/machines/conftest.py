@@ -18,6 +18,9 @@ from tests.support.built import built_package
 from tests.support.tiers import SUITES, is_full, suite_of
 from tests.support.tree import ROOT
 
+#: Each of its two clusters takes minutes; ``./run test`` has the join line in ``test_getting_started.py``.
+collect_ignore = [] if is_full() else ["test_join.py"]
+
 
 def need_machines() -> None:
     """Skip where no machine can boot; with CI=true that is a failure."""

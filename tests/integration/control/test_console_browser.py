@@ -31,6 +31,7 @@ WITHOUT_TEXTS = {
             "account",
             "batches",
             "cves",
+            "join",
             "new-schedule",
             "new-window",
             "notifications",

@@ -76,9 +76,7 @@ def join(settings: Settings, dependencies: Dependencies, options: argparse.Names
     if answer is None:
         print(f"The policy {joining.policy_file} stays as it is; --allow replaces it.")
     if others and options.cluster:
-        print(
-            f"Then the same is done over SSH on {', '.join(member.name for member in others)}, each with its own tokens."
-        )
+        print(f"Then the same is done over SSH on {', '.join(member.name for member in others)}.")
     if options.dry_run:
         return DONE
     if (steps or (others and options.cluster)) and not options.yes and not step.is_confirmed():

@@ -79,7 +79,7 @@ async def get_join_progress(agent: AsAgent, control: Control) -> JoinProgress:
 
 
 @router.post("/leave", status_code=204, response_class=Response)
-async def leave_control_plane(agent: AsAgent, control: Control) -> Response:
+async def revoke_own_agent(agent: AsAgent, control: Control) -> Response:
     """Revoke the calling agent, whose machine removes it."""
     itself = Person(agent.id, agent.id, agent.id, is_admin=False, roles={agent.team_id: "operator"})
     await agent_api.revoke_agent(agent.id, itself, control)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.admin import certificate
+from nanny_ops.control.admin import certificate as admin_certificate
 from tests.support.operator_client import sign_in_as, submit
 
 URL = "https://ops.example.com:8443"
@@ -25,9 +25,9 @@ def configure(fleet: TestClient, **values: Any) -> None:
 @pytest.fixture
 def authority(fleet: TestClient, tmp_path: Path, now: datetime) -> str:
     """Give the control plane a package and a certificate, and return its CA."""
-    made = certificate.make_authority(now)
+    made = admin_certificate.make_authority(now)
     (tmp_path / "cert.pem").write_bytes(
-        certificate.issue(made, ["ops.example.com"], now).certificate + made.certificate
+        admin_certificate.issue(made, ["ops.example.com"], now).certificate + made.certificate
     )
     (tmp_path / "nanny-agent_0.3.0_amd64.deb").write_bytes(PACKAGE)
     configure(fleet, package_dir=tmp_path, public_url=URL, tls_cert=tmp_path / "cert.pem")

@@ -65,6 +65,12 @@ agents:
       type: str
       returned: always
       sample: healthy
+    problems:
+      description: What it cannot read or do in Proxmox VE, each with C(text) and the C(command) that mends it.
+      type: list
+      elements: dict
+      returned: always
+      sample: []
     last_seen:
       description: Time of its last contact, in UTC.
       type: str

@@ -160,6 +160,9 @@ argument_specs:
           playbook_keep_runs:
             description: "Maximum number of ended playbook runs to keep."
             type: int
+          package_dir:
+            description: "Directory of the agent's Debian packages, for the join line."
+            type: path
           rule_dir:
             description: "Directory of your own rules for investigations."
             type: path

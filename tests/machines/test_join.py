@@ -1,0 +1,209 @@
+"""The join line on a cluster of two machines, from a refused line to the undo; each test continues the one before."""
+
+import logging
+import os
+import re
+import shutil
+import ssl
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from nanny_ops.lab.image import cache_dir
+from release.package import debian_version
+from release.source import version_of
+from tests.machines import new_cluster
+from tests.machines.admin_terminal import Answer, Terminal
+from tests.machines.conftest import need_machines
+from tests.support.machines.machine_lab import MachineLab
+from tests.support.molecule.testbed import Testbed
+from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
+from tests.support.molecule.testbed_plane import serve_plane
+from tests.support.tiers import SUITES
+
+pytestmark = [pytest.mark.machine, pytest.mark.timeout(1800)]
+#: Debian -> the Proxmox VE that is based on it, and its privilege for programs in virtual machines.
+RELEASES = {"bookworm": ("8.4", "VM.Monitor"), "trixie": ("9.2", "VM.GuestAgent.Unrestricted")}
+NODES = ("pve1", "pve2")
+READER, WORKER = "nanny-ops-read@pve", "nanny-ops-job@pve"
+POLICY, READ_TOKEN = "/etc/nanny-ops/policy.toml", "/etc/credstore/nanny-agent.pve-token"
+PATIENCE = 600.0
+log = logging.getLogger(__name__)
+
+
+@dataclass
+class Site:
+    """The cluster, and an admin's client of the control plane."""
+
+    testbed: Testbed
+    lab: MachineLab
+    http: httpx.Client
+    package: Path
+    privilege: str
+
+    def line(self) -> str:
+        return str(self.http.post("/api/join", json={}).raise_for_status().json()["line"])
+
+    def sh(self, command: str, node: str = "pve1") -> tuple[int | None, str]:
+        done = self.lab.machines[node].run(["sh"], stdin=f"exec 2>&1; {command}".encode(), timeout=PATIENCE)
+        log.info("%s# %s\n%s", node, command, done.stdout.decode())
+        return done.exit_code, done.stdout.decode()
+
+    def must(self, command: str, node: str = "pve1") -> str:
+        code, said = self.sh(command, node)
+        assert code == 0, said
+        return said
+
+    def ours(self) -> list[str]:
+        access = self.lab.access
+        return sorted(
+            name for name in (*access.users, *access.tokens, *access.custom) if re.match("nanny-ops|NannyOps", name)
+        )
+
+    def is_untouched(self, node: str = "pve1") -> bool:
+        left = "ls -d /opt/nanny-agent /etc/nanny-ops /etc/credstore/nanny-* /var/lib/nanny* /var/cache/nanny-*"
+        return self.sh(f"{left} 2>/dev/null", node)[1] == ""
+
+    def agents(self) -> dict[str, dict[str, Any]]:
+        return {row["hostname"]: row for row in self.http.get("/api/agents").json()["items"] if not row["revoked_at"]}
+
+    def problem(self, text: str) -> dict[str, str]:
+        ends = time.monotonic() + PATIENCE / 5
+        while not (found := [row for row in self.agents()["pve1"]["problems"] if text in row["text"]]):
+            assert time.monotonic() < ends, self.agents()["pve1"]
+            time.sleep(1)
+        return dict(found[0])
+
+
+@pytest.fixture(scope="module", params=SUITES)
+def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator[Site]:
+    need_machines()
+    (release, privilege), home = RELEASES[request.param], tmp_path_factory.mktemp("join")
+    binds = {str(new_cluster.lend_curl(tmp_path_factory.mktemp("curl"))): new_cluster.CURL}
+    machines = [MachinePlan(name, image=request.param, lab=True, binds=binds) for name in NODES]
+    with ExitStack() as stack:
+        plan = TestbedPlan(machines, control_plane=False, proxmox=release)
+        testbed = stack.enter_context(Testbed(plan, home, cache_dir(dict(os.environ))))
+        assert testbed.proxmox is not None
+        new_cluster.make_like_new(testbed, dhcp=False)
+        plane = stack.enter_context(serve_plane(home / "plane", testbed.proxmox.address, checks=True))
+        (home / "plane/packages").mkdir()
+        offered = Path(shutil.copy(package, home / "plane/packages"))
+        headers = {"Authorization": f"Bearer {plane.token_file.read_text().strip()}"}
+        verify = ssl.create_default_context(cafile=str(plane.ca_file))
+        http = stack.enter_context(httpx.Client(base_url=plane.url, verify=verify, headers=headers, timeout=120))
+        yield Site(testbed, testbed.proxmox, http, offered, privilege)
+
+
+def test_a_line_that_cannot_go_through_changes_nothing(site: Site) -> None:
+    line, content = site.line(), site.package.read_bytes()
+    site.package.write_bytes(content + b"\n")
+    code, said = site.sh(f"{line} --allow guests --yes")
+    site.package.write_bytes(content)
+    assert (code, "did NOT match" in said) == (1, True)
+
+    revoked = site.http.post("/api/join", json={}).json()
+    site.http.post(f"/api/enrollment-tokens/{revoked['token_id']}/revoke").raise_for_status()
+    code, said = site.sh(f"{revoked['line']} --allow guests --yes")
+    assert (code, "has expired or was revoked" in said) == (1, True)
+
+    code, said = site.sh(f"{line} --allow guests")
+    assert (code, site.privilege in said, "give --yes" in said) == (2, True, True)
+
+    site.lab.cluster.set_online("pve2", online=False)
+    code, said = site.sh(f"{line} --allow guests --yes")
+    site.lab.cluster.set_online("pve2", online=True)
+    assert (code, "no quorum" in said) == (1, True)
+    assert (site.is_untouched(), site.ours(), site.agents()) == (True, [], {})
+
+
+def test_a_failure_half_way_and_a_node_with_another_host_key(site: Site) -> None:
+    line, known = site.line(), "/etc/pve/nodes/pve2/ssh_known_hosts"
+    site.must("mkdir -p /etc/credstore && mount -t tmpfs -o ro none /etc/credstore")
+    code, said = site.sh(f"{line} --allow guests --yes")
+    site.must("umount /etc/credstore")
+    assert (code, "This step has failed: Create the API token" in said, "run this again" in said) == (1, True, True)
+    assert site.agents() == {}
+
+    site.must(f"cp {known} /root/known && echo pve2 $(cat /root/.ssh/authorized_keys) >{known}")
+    code, said = site.sh(f"{line} --allow guests --yes --cluster --wait 0")
+    site.must(f"cp /root/known {known}")
+    assert (code, "Install the package" in said, "Replace the API token" in said) == (1, False, True)
+    assert ("Host key verification failed" in said, "Not joined: pve2" in said) == (True, True)
+    assert (list(site.agents()), site.is_untouched("pve2")) == (["pve1"], True)
+
+
+def test_the_line_asks_joins_the_cluster_and_prints_the_updates(site: Site) -> None:
+    site.must(f"rm {POLICY}")
+    testbed, answers = site.testbed, (Answer(r"Choose 1, 2 or 3 \[2\]: $", "2"), Answer(r"\[y/N\]: $", "y"))
+    ssh = ["ssh", "-t", "-o", f"UserKnownHostsFile={testbed.known_hosts}", "-i", str(testbed.key_file)]
+    terminal = Terminal([*ssh, f"root@{testbed.machines['pve1'].address}"], answers, {**os.environ, "TERM": "xterm"})
+    try:
+        said = terminal.type(f"{site.line()} --cluster")
+    finally:
+        terminal.close()
+    log.info("%s", said)
+    assert "pve1, pve2 have joined." in said
+    for guest in site.lab.cluster.guests.values():
+        assert not guest.real or re.search(rf"{guest.vmid} +{guest.name} +{guest.node} +\d+ updates", said)
+    assert not any(token.secret in said for token in site.lab.access.tokens.values())
+    assert {name: (row["health_status"], row["problems"]) for name, row in site.agents().items()} == dict.fromkeys(
+        NODES, ("healthy", [])
+    )
+    assert site.privilege in site.lab.access.custom["NannyOpsJob"]
+    assert "nanny-ops-job@pve!node-pve2=" in site.must("cat /etc/nanny-ops/pve-job-token", "pve2")
+    assert site.must(f"stat -c %a {READ_TOKEN} /etc/nanny-ops/pve-job-token {POLICY}").split() == ["600", "600", "644"]
+
+
+def test_guests_are_patched_and_the_node_is_not(site: Site) -> None:
+    order = {"agent_id": site.agents()["pve1"]["agent_id"], "mode": "apply"}
+    refused = site.http.post("/api/patches", json=order)
+    assert (refused.status_code, "changes of the target host" in refused.text) == (409, True)
+    vmid = next(guest.vmid for guest in site.lab.cluster.list_guests(node="pve1") if guest.real)
+    placed = site.http.post("/api/patches", json=order | {"vmid": vmid, "protect": "require-snapshot"})
+    ends = time.monotonic() + PATIENCE
+    while not (found := site.http.get(f"/api/patches/{placed.raise_for_status().json()['id']}").json())["outcome"]:
+        assert time.monotonic() < ends, found
+        time.sleep(1)
+    assert found["outcome"] == "ok", found
+
+
+def test_a_repeated_line_changes_nothing(site: Site) -> None:
+    before = (site.agents()["pve1"]["agent_id"], site.must(f"cat {READ_TOKEN}; systemctl show -p MainPID nanny-agent"))
+    assert "pve1 needs no change" in site.must(f"{site.line()} --wait 0")
+    assert before == (
+        site.agents()["pve1"]["agent_id"],
+        site.must(f"cat {READ_TOKEN}; systemctl show -p MainPID nanny-agent"),
+    )
+
+
+def test_a_line_upgrades_an_older_package_and_keeps_a_later_one(site: Site) -> None:
+    pretend = "sed -i '/^Package: nanny-agent$/,/^$/s/^Version: .*/Version: {}/' /var/lib/dpkg/status"
+    site.must(pretend.format("99"))
+    assert "pve1 needs no change" in site.must(f"{site.line()} --dry-run")
+    site.must(pretend.format("0.0.1"))
+    assert "[1/2] Upgrade nanny-agent from 0.0.1" in site.must(f"{site.line()} --yes --wait 0")
+    assert site.must("dpkg-query --show -f='${Version}' nanny-agent") == debian_version(version_of())
+
+
+def test_the_command_that_a_limited_agent_names_mends_it(site: Site) -> None:
+    site.must(f"rm {READ_TOKEN} && systemctl restart nanny-agent")
+    problem = site.problem("There is no API token")
+    assert re.search(r"health +limited", site.must("nanny-agent status"))
+    site.must("pveum role modify NannyOpsJob --privs VM.Backup")
+    site.must("sed -i 's/=./=x/' /etc/nanny-ops/pve-job-token")
+    said = site.must(f"{problem['command']} --yes --wait 1")
+    assert (said.count("- Replace the API token"), "VM.Snapshot to the role" in said) == (2, True)
+    assert site.agents()["pve1"]["problems"] == []
+
+
+def test_leave_undoes_it_all(site: Site) -> None:
+    assert "Delete the user" not in site.must("nanny-agent leave --dry-run"), "the other node still needs them"
+    site.must("nanny-agent leave --cluster --yes")
+    assert (site.ours(), site.agents(), [site.is_untouched(node) for node in NODES]) == ([], {}, [True, True])
