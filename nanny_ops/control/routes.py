@@ -83,6 +83,7 @@ from nanny_ops.control.patching.api import prune as prune_api
 from nanny_ops.control.patching.api import reboot as reboot_api
 from nanny_ops.control.patching.api import result as result_api
 from nanny_ops.control.patching.pages import batch as batch_pages
+from nanny_ops.control.patching.pages import cve as cve_fix_pages
 from nanny_ops.control.patching.pages import guest as guest_patch_pages
 from nanny_ops.control.patching.pages import hold as hold_pages
 from nanny_ops.control.patching.pages import package as package_pages
@@ -203,6 +204,7 @@ ROUTERS = (
     order_pages.router,
     batch_pages.router,
     guest_patch_pages.router,
+    cve_fix_pages.router,
     hold_pages.router,
     package_pages.router,
     advisory_pages.router,

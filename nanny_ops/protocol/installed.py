@@ -1,6 +1,5 @@
 """The installed packages of hosts and guests."""
 
-import re
 from dataclasses import dataclass, field
 from typing import Annotated, NamedTuple, Self
 
@@ -8,14 +7,8 @@ from annotated_types import Ge, Le, MaxLen
 
 #: Maximum number of packages of a target, and of characters in the row of one.
 MAX_PACKAGES, MAX_ROW = 20_000, 1000
-_ARCHITECTURE = re.compile(r"(:.*|\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x))$")
 Word = Annotated[str, MaxLen(64)]
 Name = Annotated[str, MaxLen(255)]
-
-
-def bare_name(name: str) -> str:
-    """Return the name of a package without the architecture that apt and rpm add to a foreign one."""
-    return _ARCHITECTURE.sub("", name)
 
 
 class InstalledPackage(NamedTuple):

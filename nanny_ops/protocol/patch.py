@@ -33,6 +33,8 @@ class PatchTerms(PatchOptions):
     exclude: PackageNames = field(default_factory=list)
     only: PackageNames = field(default_factory=list)
     security_only: bool = False
+    #: Install just the updates that close these CVEs; of a selection, only the exposed targets get an order.
+    cves: Annotated[list[Annotated[str, MaxLen(64)]], MaxLen(100)] = field(default_factory=list)
     timeout_seconds: Annotated[int, Ge(1), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     #: UTC in ISO 8601; empty means one day from now.
     expires_at: Annotated[str, MaxLen(64)] = ""
@@ -181,6 +183,8 @@ class PatchOperation(PatchOptions):
     security_only: bool
     timeout_seconds: int
     created_by: str
+    #: The CVEs that have chosen ``only``.
+    cves: list[str] = field(default_factory=list)
     #: ID of the dry run whose packages it upgrades, else empty.
     as_shown: str = ""
     #: Deviations from the dry run; null in lists, before the end, without a dry run, or once that is deleted.

@@ -82,6 +82,8 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
     policy, snapshots = terms.policy, any(target.protection == "snapshot" for target in targets)
     if policy.security_only:
         yield "Only security updates are installed."
+    if policy.cves:
+        yield f"Only the updates that close {join(policy.cves)} are installed."
     if terms.min_age_hours:
         age = duration.write(terms.min_age_hours * 3600)
         yield f"A version is installed {age} after a check first saw it, unless it closes an exploited hole."

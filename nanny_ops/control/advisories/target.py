@@ -64,8 +64,8 @@ def of_teams(tx: Tx, teams: Collection[str]) -> list[Target]:
 
 
 def installed_on(kept: Upkeep | None) -> Installed | None:
-    """Return the packages of a target; None before its first whole check, and after a rollback."""
-    found = fleet_installed.of(kept) if kept and kept.looked_at is not None else None
+    """Return the packages of a target; None until an order has reported them, also after a rollback on order."""
+    found = fleet_installed.of(kept)
     return replace(found, in_container=True) if found and found.target.startswith("lxc:") else found
 
 

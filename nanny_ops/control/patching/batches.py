@@ -19,8 +19,8 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.order_kind import record_of
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import cve, options, unprotected
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.patching import options, unprotected
 from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.patching.store import batch_store
@@ -85,6 +85,8 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     chosen = selection.choose(
         tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped, places=picked
     )
+    cve.check(tx, request.order)
+    chosen = replace(chosen, targets=cve.exposed(tx, request.order, chosen.targets))
     if len(chosen.targets) > MAX_TARGETS:
         raise ValidationFailed(
             f"select: {len(chosen.targets)} targets match, and a batch may have {MAX_TARGETS}; narrow it down.",
@@ -102,7 +104,8 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
             **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
             "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets)
             + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings()
-            + [f"{target.name}: {own_machine.GUEST}" for target, item in orders if item.request.get("last")],
+            + [f"{target.name}: {own_machine.GUEST}" for target, item in orders if item.request.get("last")]
+            + [cve.nobody(request.order)] * bool(request.order.cves and not orders),
         },
         skipped=[asdict(skipped) for skipped in (*chosen.skipped, *refused)],
         placed=len(orders),

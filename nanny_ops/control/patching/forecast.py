@@ -214,7 +214,12 @@ class Forecast:
         if (agent := machine.agent) is None:
             return "", f"No agent runs on its node {machine.node}."
         rules, guest = self._policy(agent), machine.guest
-        like = guest and guest.kind == "lxc" and not self._work.terms.only and not _names_guests(rules)
+        like = (
+            guest
+            and guest.kind == "lxc"
+            and not (self._work.terms.only or self._work.terms.cves)
+            and not _names_guests(rules)
+        )
         key = (agent.id, guest.ostype) if guest and like else machine.place
         if key not in self._drafts:
             vmid = machine.target.replace(":", "-") if guest else ""

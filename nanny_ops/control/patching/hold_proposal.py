@@ -10,10 +10,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.protocol.installed import bare_name
 from nanny_ops.protocol.package_exception import PROPOSED_DAYS, ProposedHold
 from nanny_ops.protocol.patch import PatchTerms
 

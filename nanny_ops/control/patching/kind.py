@@ -25,6 +25,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import (
     backup_storage,
+    cve,
     hold,
     options,
     package_pattern,
@@ -86,6 +87,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
         held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
         key = (agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
+        if request.cves:
+            request = cve.restrict(tx, request, key)
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
         if request.backup_storage == ANY_STORAGE:
@@ -93,8 +96,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         spec = _without(
             {**{name: getattr(request, name) for name in ALWAYS_STORED}, **options.to_stored(request)}, held
         )
-        if request.as_shown:
-            spec["as_shown"] = request.as_shown
+        spec |= {name: value for name in ("as_shown", "cves") if (value := getattr(request, name))}
         script = _choose_script(tx, agent, target, request.script_id)
         spec = _for_script(tx, spec, agent, script, key)
         if not supports(agent, ARGUMENT_LIST):
@@ -223,6 +225,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         **spec.shown(),
         created_by=order.created_by,
         as_shown=spec.as_shown,
+        cves=spec.cves,
         batch_id=order.placed_with,
         created_at=stamp(order.created_at),
         updated_at=stamp(order.updated_at),
@@ -289,6 +292,8 @@ def _for_script(tx: Tx, spec: dict[str, Any], agent: Agent, script: Script, plac
         spec = {name: value for name, value in spec.items() if not name.startswith("restart_")}
     if not script_support.obstacle(agent, script, INVENTORY):
         spec["known_inventory"] = installed.known_digest(patch_status_store.find(tx, *place))
+    if not script_support.obstacle(agent, script, script_support.FIXES) and (fixes := cve.security_fixes(tx, place)):
+        spec["fixes"] = fixes
     return spec
 
 

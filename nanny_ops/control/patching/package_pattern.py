@@ -41,3 +41,8 @@ def suggest(pattern: str, known: Collection[str]) -> str:
     if wanted not in known and any(name.startswith(wanted) for name in known):
         return f"{wanted}*"
     return next(iter(get_close_matches(wanted, known, n=1, cutoff=0.75)), "")
+
+
+def bare_name(name: str) -> str:
+    """Return the name of a package without its architecture."""
+    return ARCHITECTURE.sub("", name)

@@ -14,7 +14,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import offered, package, snapshot_update, status_update, unprotected
+from nanny_ops.control.patching import cve, offered, package, snapshot_update, status_update, unprotected
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -172,6 +172,7 @@ def ingest(
         kept["unprotected"], reason = cause, f"{reason} {unprotected.WORDS}: {cause}".strip()
     changes = [_plain(change) for change in metadata.package_list]
     found = status_update.remember_installed(tx, order, metadata, now)
+    changes, found = _rated(tx, order, changes, found)
     found = offered.remember(tx, order, changes, found, now)
     reason = f"{reason} {offered.describe_limit(order, found)}".strip()
     ended = _end(tx, order, to, metadata, now, result=kept, outcome=outcome.value, reason=reason, silent_at=None)
@@ -188,6 +189,16 @@ def ingest(
     is_complete = has_looked and listed and package.covers_all_packages(ended)
     status_update.remember(tx, ended, report, now, is_complete=is_complete)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
+
+
+def _rated(
+    tx: Tx, order: StoredOrder, changes: list[PackageChange], report: PatchReport | None
+) -> tuple[list[PackageChange], PatchReport | None]:
+    """Mark the pending updates that advisories call fixes; a script knows only those of before its first check."""
+    if report is None or not (names := set(cve.security_fixes(tx, status_update.place(tx, order)))):
+        return changes, report
+    pending = cve.rated(changes, names) if order.spec.mode == "dry-run" else changes
+    return pending, replace(report, left=cve.rated(report.left, names))
 
 
 def _release_target(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now: datetime) -> None:

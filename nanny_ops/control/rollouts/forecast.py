@@ -9,10 +9,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching import estimate, hold
+from nanny_ops.control.patching import cve, estimate, hold
 from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
-from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.rollouts.store import rollout_plan_store
@@ -20,7 +20,6 @@ from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.feature import DRY_RUN_PROBES, VERSIONS
-from nanny_ops.protocol.installed import bare_name
 from nanny_ops.protocol.rollout import PlannedPackage, PlannedTarget, RolloutTerms
 
 #: Packages that usually require a reboot; a container has no kernel of its own.
@@ -109,10 +108,12 @@ class Planner:
         policy, guest = self._terms.policy, machine.guest and TaggedGuest(machine.guest.id, machine.guest.tags)
         holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
         excluded = [*policy.exclude, *(item.name for item in holds)]
+        closing = cve.closing(self._tx, policy, machine.place) or () if policy.cves else None
         found = [
             package
             for package in sorted(self._pending.get(machine.place[1], ()), key=lambda item: item.name)
             if self._is_wanted(package)
+            and (closing is None or bare_name(package.name) in closing)
             and (package.security or not policy.security_only)
             and not first_match(package.name, excluded)
         ]
@@ -124,7 +125,7 @@ class Planner:
         unread = {package.name for package in packages} - self._first_seen.keys()
         self._first_seen |= offered_store.first_seen(self._tx, self._team_id, unread)
         before = self._start - timedelta(hours=self._terms.min_age_hours)
-        urgent: list[str] = []
+        urgent = cve.security_fixes(self._tx, machine.place, exploited=True)
         return [
             package
             for package in packages

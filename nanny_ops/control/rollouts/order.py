@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import preview
+from nanny_ops.control.patching import cve, preview
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
@@ -39,9 +39,10 @@ def draft(
         draft = order_service.draft(tx, person, "reboot", agent, reboot, now)
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
     else:
-        draft = order_service.draft(
-            tx, person, "patch", agent, PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid), now
-        )
+        patch = PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid)
+        if patch.cves and (step == "probe" or cve.is_closed(tx, patch, machine.place)):
+            patch = replace(patch, cves=[], mode="dry-run", protect="none")  # closed since the plan
+        draft = order_service.draft(tx, person, "patch", agent, patch, now)
     if step == "probe":
         spec |= {"mode": "dry-run", "protect": "none", "dry_run_probes": True}
     draft.request.update(spec)  # a copy of the order for each target slows a large plan
@@ -58,7 +59,7 @@ def can_probe(request: RolloutRequest, machine: Candidate) -> bool:
 
 def restrict(tx: Tx, child: StoredOrder, packages: list[dict[str, Any]] | None) -> StoredOrder:
     """Return a patch that upgrades only the packages of an approved plan, as far as its script can choose."""
-    if packages is None:
+    if packages is None or child.request_as(PatchSpec).cves:  # they have chosen its packages already
         return child
     excluded = set(child.request_as(PatchSpec).excluded)
     script = scripts.named(tx, child.script_id or "", [child.team_id]).name

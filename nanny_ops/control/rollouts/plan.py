@@ -13,8 +13,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store.order_store import NEVER
+from nanny_ops.control.patching import cve, options
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.patching import options
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.rollouts import canary, version_forecast, window
 from nanny_ops.control.rollouts import order as rollout_order
@@ -101,6 +101,7 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
             raise ValidationFailed(f"{name}: has no effect unless versions is tested.", field=name)
     patch_kind.check_arguments(terms.policy)
     options.check(tx, terms.policy, "lxc:0", team_id)
+    cve.check(tx, terms.policy)
     if terms.policy.script_id:
         scripts.named(tx, terms.policy.script_id, [team_id])
     rollout_ring.check(terms.rings)
@@ -118,6 +119,7 @@ def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Ca
     check(tx, team_id, request)
     chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.policy.start_stopped)
     wanted = [target for target in chosen.targets if only is None or only(target.place)]
+    wanted = cve.exposed(tx, request.policy, wanted)
     if len(wanted) > MAX_TARGETS:
         message = f"{len(wanted)} targets match, and a rollout may have {MAX_TARGETS}; narrow the selection"
         raise ValidationFailed(f"select: {message}.", field="select")
@@ -126,9 +128,13 @@ def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Ca
     if not targets:
         reason = f"{skipped[0].name} is left out: {skipped[0].reason}" if skipped else "See 'nanny-ops guest list'."
         reason = " ".join([*selection_warning.find(tx, team_id, request.select, request.exclude), reason])
+        if request.policy.cves:
+            raise ValidationFailed(
+                f"select: {cve.nobody(request.policy)} {reason * bool(skipped)}".strip(), field="select"
+            )
         raise ValidationFailed(f"select: no target can be patched; change the selection. {reason}", field="select")
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
-    strict = only is None and not request.select.updates
+    strict = only is None and not (request.select.updates or request.policy.cves)
     return Plan(request, *_in_rings(tx, team_id, request, targets, now, strict=strict), skipped)
 
 

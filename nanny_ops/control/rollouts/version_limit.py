@@ -11,7 +11,8 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import script_support
+from nanny_ops.control.patching import cve, script_support
+from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import offered_store, package_store, patch_store
 from nanny_ops.control.rollouts import tested as rollout_tested
@@ -22,7 +23,6 @@ from nanny_ops.control.rollouts.store.tested_store import Proof
 from nanny_ops.control.rollouts.tested import Tested
 from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.feature import VERSIONS
-from nanny_ops.protocol.installed import bare_name
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT
 
@@ -116,7 +116,7 @@ def _old_enough(run: Run, target: Target, limit: VersionLimit, pending: set[str]
     limit = replace(limit, if_gone="skip") if limit.if_gone == "install" else limit  # its successor is younger still
     if limit.if_untested != "install":
         return limit
-    urgent: list[str] = []
+    urgent = _untested(limit, cve.security_fixes(run.tx, target.place, exploited=True))
     names, before = (
         set(_untested(limit, sorted(pending))) - set(urgent),
         run.now - timedelta(hours=run.request.min_age_hours),

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.timeout(300)
 NOT_FILLED = {
     "/console/chat/runs/{run_id}",
     "/console/cves/{cve_id}",
+    "/console/cves/{cve_id}/fix",
     "/console/maintenances/{order_id}",
     "/console/playbook-runs/{run_id}",
     "/console/snapshots/{snapshot_id}/rollback",

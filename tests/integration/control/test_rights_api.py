@@ -43,7 +43,7 @@ READS = {
     "/(users|members|ssh-key)": ADMINS,
     "/(settings|audit)": ADMINS | {"token:read"},
     "/(stdout|stderr|steps|output|device)$": OUTPUT_READERS,
-    "^/console/guests/.*/patch$": OPERATORS,
+    "^/console/(guests/.*/patch|cves/.*/fix)$": OPERATORS,
     "/agent-identity|/join/progress": AGENTS,
     "/operations$": AGENT,
     "{script_id}/(script|sha256|signature|validate)$|{release_id}/|^/api/files": READERS | AGENTS,

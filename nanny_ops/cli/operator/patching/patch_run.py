@@ -30,6 +30,8 @@ Words = list[str] | None
 
 EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
 ONLY_HELP = "Only these packages; repeatable or comma-separated."
+#: The selection of --cve without any other.
+EVERY_KIND = {"kinds": ["host", "lxc", "qemu"]}
 #: Options whose names and values are those of the order.
 PASSED_THROUGH = (
     "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
@@ -80,6 +82,10 @@ class RawOptions:
     apply: Annotated[bool, typer.Option("--apply/--dry-run", help="Install updates, or only list them.")] = False
     exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
     only: Annotated[Words, typer.Option(help=ONLY_HELP)] = None
+    cve: Annotated[
+        Words,
+        typer.Option(help="Only the exposed targets, and the packages that close it.", rich_help_panel=METHOD_PANEL),
+    ] = None
     security_only: Annotated[
         bool, typer.Option("--security-only", help="Install only security updates.", rich_help_panel=METHOD_PANEL)
     ] = False
@@ -188,6 +194,8 @@ def run(**given: Any) -> None:
     guests = list(dict.fromkeys(patch_choice.split_values(typed.guest)))
     if guests and (select or typed.every):
         raise SettingsError("--guest names guests one by one; with selection options give --vmid or --name.")
+    if typed.cve and not (guests or select or typed.every or typed.agent):
+        select = EVERY_KIND
     if not (typed.every or typed.preview or exclusions) and _is_single(select, guests):
         bound = {"as_shown": typed.as_shown} if typed.as_shown else {}
         _run_one(typed, str((guests or select.get("vmids") or [""])[0]), order | bound)
@@ -224,6 +232,7 @@ def _order(typed: RawOptions) -> dict[str, Any]:
         "mode": "apply" if typed.apply else "dry-run",
         "exclude": patch_choice.split_values(typed.exclude),
         "only": patch_choice.split_values(typed.only),
+        "cves": patch_choice.split_values(typed.cve),
         "restart_except": patch_choice.split_values(typed.restart_except),
         "script_id": typed.script,
         "timeout_seconds": typed.timeout,

@@ -99,6 +99,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "what": "apply" if operation.mode == "apply" else "dry run, changes nothing",
         "where": f"{place}, by {operation.agent_id}",
         "as shown by": operation.as_shown,
+        "closes": operation.cves,
         "only": operation.only,
         "without": operation.exclude,
         "held back": [f"{hold.name} ({hold.reason})" for hold in operation.holds],

@@ -8,6 +8,7 @@ import typer
 
 from nanny_ops.cli.operator.patching.patch_batch import format_counts
 from nanny_ops.cli.operator.patching.patch_choice import explain
+from nanny_ops.cli.operator.patching.patch_run import EVERY_KIND
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import PANEL, to_terms, with_terms
 from nanny_ops.cli.operator.support.choice import choice
@@ -51,7 +52,7 @@ Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends or
 @with_terms
 def plan(title: Title = "", window: Window = "", until: Until = "", as_json: AsJson = False, **given: Any) -> None:
     """Show what 'rollout start' would do with the same options."""
-    request = to_terms(given) | {"name": title, "window": window, "until": until}
+    request = _terms(given) | {"name": title, "window": window, "until": until}
     explain(request["select"], request["policy"])
     with connect() as client:
         rollout_view.show_plan(client.plan_rollout(request), as_json=as_json)
@@ -69,13 +70,18 @@ def start(
     **given: Any,
 ) -> None:
     """Start a rollout of dry runs, or with --apply of updates."""
-    request = to_terms(given) | {"name": title, "window": window, "until": until, "plan_hash": plan_hash}
+    request = _terms(given) | {"name": title, "window": window, "until": until, "plan_hash": plan_hash}
     explain(request["select"], request["policy"])
     with connect() as client:
         started = client.start_rollout(request, key=str(uuid.uuid4()))
         if not as_json:
             rollout_view.print_warnings(client.rollout_plan(started.id))
         _report(client, started, watch=watch, as_json=as_json)
+
+
+def _terms(given: dict[str, Any]) -> dict[str, Any]:
+    terms = to_terms(given)
+    return terms | {"select": EVERY_KIND} if given["cve"] and not (terms["select"] or terms["all"]) else terms
 
 
 @app.command("list")

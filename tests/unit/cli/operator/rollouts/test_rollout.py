@@ -35,6 +35,6 @@ def test_plan_start_approve_abort(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_rings() -> None:
     assert parse_ring("50%, failures=10%,tag=a,tag=b") == {"percent": 50, "max_failure_percent": 10, "tags": ["a", "b"]}
-    for text in ("canary", "50", "concurrency=5%", "tag="):
+    for text in ("canaries", "50", "concurrency=5%", "tag="):
         with pytest.raises(SettingsError, match="tag=TAG"):
             parse_ring(text)

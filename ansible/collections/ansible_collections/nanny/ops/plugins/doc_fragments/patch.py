@@ -27,6 +27,10 @@ options:
   security_only:
     description: Install only updates that the distribution marks as security updates.
     type: bool
+  cves:
+    description: Install only the updates that close these CVEs. Of a selection, only the exposed targets are patched.
+    type: list
+    elements: str
   dist_upgrade:
     description: Also install upgrades that remove other packages.
     type: bool

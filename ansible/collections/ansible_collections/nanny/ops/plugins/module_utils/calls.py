@@ -22,6 +22,7 @@ ORDER = (
     "exclude",
     "only",
     "security_only",
+    "cves",
     "timeout_seconds",
     "expires_at",
     "dist_upgrade",

@@ -40,6 +40,7 @@ TERMS = {
     "exclude": {"type": "list", "elements": "str"},
     "only": {"type": "list", "elements": "str"},
     "security_only": {"type": "bool"},
+    "cves": {"type": "list", "elements": "str"},
     "dist_upgrade": {"type": "bool"},
     "autoremove": {"type": "bool"},
     "conffiles": {"type": "str", "choices": ["keep", "hold-back"]},
