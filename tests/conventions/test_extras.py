@@ -43,6 +43,7 @@ ENOUGH_FOR = {
     "cli": [
         *("client", "cli/launch.py", "cli/missing_extra.py", "cli/terminal", "cli/operator/main.py"),
         *(f"cli/operator/{name}" for name in ("agents", "patching", "scripts", "support", "accounts/login.py")),
+        "cli/operator/accounts/second_factor.py",
     ],
 }
 

@@ -32,7 +32,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "event": ("nanny_ops.cli.operator.fleet.event", "Changes in the fleet."),
         "notification": (
             "nanny_ops.cli.operator.notifications.notification",
-            "Send the report and failures by mail, push or chat.",
+            "Send the report and failures by mail, push, chat or webhook.",
         ),
     },
     "Patching": {
@@ -43,7 +43,10 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
         "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),
         "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Patch many targets ring by ring."),
-        "report": ("nanny_ops.cli.operator.notifications.report", "What the last patch night has done."),
+        "report": (
+            "nanny_ops.cli.operator.notifications.report",
+            "Show the report of the last patch night, rollout or node maintenance.",
+        ),
         "order": ("nanny_ops.cli.operator.patching.order", "Orders of every kind: patches, reboots and others."),
         "hold": ("nanny_ops.cli.operator.patching.hold", "Hold packages back."),
         "reboot": ("nanny_ops.cli.operator.patching.reboot", "Reboot hosts and guests."),

@@ -25,7 +25,10 @@ def join(
     team: Annotated[str, typer.Option("--team", help="The node's team; required if you are in several.")] = "",
     as_json: AsJson = False,
 ) -> None:
-    """Print the line that installs and registers the agent on a node; --as needs no sign-in."""
+    """Print the line that joins a node.
+
+    It installs and registers the agent there; --as needs no sign-in.
+    """
     body: dict[str, Any] = {"allow": allow or None, "cluster": cluster, "team_id": team}
     if person:
         from nanny_ops.cli.operator.accounts import local_join  # the control plane is not installed on clients

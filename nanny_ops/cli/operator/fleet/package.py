@@ -11,7 +11,7 @@ from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show
 from nanny_ops.protocol.installed import InstalledRow, InstalledSearch
 from nanny_ops.protocol.plural import counted
 
-app = Noun("Installed packages.")
+app = Noun("Find where a package is installed.")
 COLUMNS: dict[str, Column] = {
     "target": "who",
     "node": Extra("node"),
