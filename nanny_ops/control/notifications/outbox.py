@@ -23,7 +23,7 @@ from nanny_ops.control.notifications.store import Delivery, Target
 from nanny_ops.control.notifications.target import endpoint_of
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.reports.subject import Subject
-from nanny_ops.errors import NannyError
+from nanny_ops.errors import NannyError, Unavailable
 from nanny_ops.protocol.clock import stamp, stamp_optional
 from nanny_ops.protocol.notification import NotificationDelivery
 
@@ -54,7 +54,7 @@ def collect(tx: Tx, target_id: str, now: datetime, address: str = "") -> None:
     reports = {
         key: report
         for key, (work, event) in last.items()
-        if report_subject.is_over(tx, work) and (report := digest.of_subject(tx, target.id, work, event, address, now))
+        if report_subject.is_over(tx, work) and (report := _report(tx, target, work, event, address, now))
     }
     messages = []
     for event, work in found:
@@ -68,6 +68,17 @@ def collect(tx: Tx, target_id: str, now: datetime, address: str = "") -> None:
     if found:
         notification_store.enqueue(tx, target.id, [asdict(item) for item in messages], now)
         notification_store.change(tx, target, last_seq=found[-1][0].seq)
+
+
+def _report(tx: Tx, target: Target, work: Subject, event: Event, address: str, now: datetime) -> Message | None:
+    try:
+        return digest.of_subject(tx, target.id, work, event, address, now)
+    except Unavailable:
+        raise
+    except Exception as error:  # it would hold back every later message, also that of a dead node
+        log.error("report not made", report=work.id, exc_info=error)
+        title, lead = f"{work.name}: the report could not be made", "Look at the orders; the log has the cause."
+        return message.of_sections("digest", stamp(event.at), "failure", title, lead, [], address, "/console/orders")
 
 
 def _with_work(

@@ -12,7 +12,7 @@ from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.notifications import api as notification_api
 from nanny_ops.control.notifications import target as notification_target
-from nanny_ops.errors import ValidationFailed
+from nanny_ops.errors import Forbidden, ValidationFailed
 from nanny_ops.protocol.mail_account import MailAccount
 from nanny_ops.protocol.notification import NotificationChange, NotificationRequest, NotificationTarget
 from nanny_ops.protocol.plural import counted
@@ -51,8 +51,10 @@ async def show_notification(visit: AsVisit, target: str, paging: Paging) -> Resp
     """Show a target with its messages, and to an admin its form."""
     found = await notification_api.get_notification_target(target, visit.person, visit.control)
     listed = await notification_api.list_notification_deliveries(found.id, visit.person, visit.control, paging)
-    may_change = found.team_id in visit.person.teams_as("admin")
-    account = await _account_of(visit, found.id) if may_change else None
+    try:
+        account, may_change = await _account_of(visit, found.id), True
+    except Forbidden:
+        account, may_change = None, False
     values = {"target": found, "listed": listed, "rules": RULES, "may_change": may_change}
     return visit.render("notification.html", account=account and replace(account, password=""), **values)
 

@@ -1,13 +1,18 @@
 """The report: what it says of a simulated night, and when it is sent."""
 
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
-from nanny_ops.control.notifications import message, outbox
+import pytest
+
+from nanny_ops.control.notifications import digest, message, outbox
 from nanny_ops.control.orders import parent
+from nanny_ops.control.reports import report as report_service
 from nanny_ops.protocol.clock import parse_stamp
-from nanny_ops.protocol.patch_report import Protection
+from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.report import ReportItem, ReportSection
+from tests.fakes import simulated_fleet
 from tests.unit.control.notifications.conftest import Site
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 
@@ -98,9 +103,13 @@ def test_a_halt_is_reported_at_once_and_in_each_night_that_it_blocks(site: Site,
     assert (blocked["title"].partition(":")[0], blocked["severity"]) == ("web blocked", "failure")
 
 
-def test_a_rollback_points_to_the_hold_that_would_spare_the_others(site: Site, night: ScheduledFleet) -> None:
+def test_a_rollback_points_to_the_hold_that_would_spare_the_others(
+    site: Site, night: ScheduledFleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
     site.add(rules=["digest"])
     night.start(policy={"mode": "dry-run"})
+    night.run(300)
+    monkeypatch.setattr(simulated_fleet, "PatchReport", partial(PatchReport, rolled_back=True))
     night.machines["web1"].outcome = "rolled_back"
     night.add(rings=[{"names": ["web1"]}])
     assert "'nanny-ops hold proposals'" in " ".join(watch(site, night, HOUR + 300)[-1]["body"].split())
@@ -136,6 +145,29 @@ def test_a_mailbox_gets_the_report_by_itself_and_in_place_of_the_halt(site: Site
     assert (refusal["title"], report["type"]) == ("web1 on pve1: patch refused", "digest")
     now = parse_stamp(report["timestamp"])
     assert len(site.database.write_now(lambda tx: outbox.claim(tx, site.target_id, now))[1]) == 1
+
+
+@pytest.mark.usefixtures("plain_log")
+def test_a_report_that_cannot_be_made_blocks_no_alarm(
+    site: Site, night: ScheduledFleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.add(rules=["digest", "failures"])
+    monkeypatch.setattr(digest, "of_subject", lambda *_: 1 / 0)
+    night.start(name="once")
+    night.run(300)
+    site.emit("node.offline", "node/pve2")
+    assert [item["title"] for item in site.queued()] == [
+        "once: the report could not be made",
+        "node/pve2: node offline",
+    ]
+
+
+def test_the_list_has_runs_and_work_without_a_schedule(night: ScheduledFleet) -> None:
+    night.start(name="once")
+    night.add()
+    night.run(DAY)
+    found, total = night.database.read_now(lambda tx: report_service.page(tx, simulated_fleet.PERSON, 10, 0))
+    assert ([item.name for item in found], total) == (["web", "once"], 2)
 
 
 def test_500_guests_fit_a_mail_and_a_phone_and_their_text_stays_text() -> None:
