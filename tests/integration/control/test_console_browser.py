@@ -24,6 +24,7 @@ NOT_FILLED = {
 WITHOUT_TEXTS = {
     "/device",
     "/console/maintenances",
+    "/console/updates/installed",
     "/console/manual",
     "/console/manual/{name:path}",
     *(

@@ -121,6 +121,7 @@ def value_of(site: Site, method: str, path: str, parameter: re.Match[str]) -> st
         "{action}$": "pause",
         "{collection}$": "scripts",
         "/playbooks/{name}$": "hello",
+        "/manual/{name:path}$": "policy",
         "/tools/{name}$": "scan_targets",
     }
     if value := next((value for pattern, value in fixed.items() if re.search(pattern, before)), ""):
