@@ -217,6 +217,22 @@ def test_ask_why_and_approve_the_action(demo: Demo, page: Page) -> None:
     assert installed(demo, 102)["nanny-demo-web"] == "1.1-1"
 
 
+def test_a_guest_without_snapshots_is_patched_after_a_backup(demo: Demo, page: Page) -> None:
+    demo.lab.cluster.update(107, mp0="/srv/data,mp=/data")
+    open_guest(page, "proxy1")
+    press(page, "Patch…", "link")
+    press(page, "Patch proxy1 now")
+    path = f"/api/rollouts/{page.url.rpartition('/')[2]}"
+    until(lambda: demo.stage.http.get(path).json()["finished_at"], "the end of the patch", 300)
+    demo.lab.cluster.update(107, mp0=None)
+    (target,) = demo.stage.http.get(f"{path}/targets").json()["items"]
+    order = demo.stage.http.get(f"/api/patches/{target['orders']['patch']}").json()
+    report = order["report"]
+    assert (target["state"], report["protection"]["kind"]) == ("succeeded", "backup"), target
+    assert {probe["name"] for probe in report["probes"]} == {"services"}
+    assert (order["backup_storage"], order["package_count"] > 0) == ("local", True)
+
+
 def test_add_a_schedule_without_javascript(demo: Demo, open_console: OpenConsole) -> None:
     page = open_console(demo.stage.url, EMAIL, demo.stage.password, java_script_enabled=False)
     page.goto("/console/schedules")
