@@ -23,12 +23,7 @@ if TYPE_CHECKING:
 
 app = Noun("Accounts.")
 app.add_typer(second_factor.app, name="second-factor")
-COLUMNS: dict[str, Column] = {
-    "email": "email",
-    "role": "role",
-    "disabled": "disabled",
-    "second factor": "second_factor",
-}
+COLUMNS: dict[str, Column] = {"email": "email", "role": "role", "disabled": "disabled"}
 ROLES = get_args(Role)
 Email = Annotated[str, typer.Option("--email", help="E-mail address, which is the name to sign in with.")]
 Name = Annotated[str, typer.Option("--name", help="Display name.")]
