@@ -1,0 +1,66 @@
+"""The join line in Chromium and from the command line, and the page of an agent that lacks a token."""
+
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import expect
+
+from nanny_ops.machine.run import run
+from nanny_ops.protocol.clock import now, stamp
+from tests.integration.control.conftest import PASSWORD, Server, email, enrol_by, make_server, sign_in
+from tests.integration.control.guide import METRICS
+from tests.support.console import OpenConsole, check_page
+from tests.support.processes import TIME_LIMIT
+
+pytestmark = pytest.mark.timeout(300)
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    home = tmp_path_factory.mktemp("join")
+    (home / "nanny-agent_0.3.0_amd64.deb").write_bytes(b"!<arch>\n")
+    server = make_server(home / "data", NANNY_PACKAGE_DIR=str(home))
+    server.start()
+    try:
+        yield server
+    finally:
+        server.stop()
+
+
+def test_a_limited_agent_leads_to_the_line_which_is_copied(plane: Server, open_console: OpenConsole) -> None:
+    with sign_in(plane, "admin") as admin:
+        agent = enrol_by(plane, admin, "pve1")
+    with agent.client as client:
+        reading = {**METRICS, "agent_id": agent.id, "timestamp": stamp(now())}
+        client.post("/api/agent", json=reading).raise_for_status()
+        client.post("/api/agent-policy", json={"proxmox_error": "There is no API token."}).raise_for_status()
+    page = open_console(plane.url, email("operator"), PASSWORD)
+    page.context.grant_permissions(["clipboard-read", "clipboard-write"])
+    page.goto(f"/console/agents/{agent.id}")
+    expect(page.locator("#agent-status")).to_contain_text("limited")
+    check_page(page, "agent-limited")
+    page.get_by_role("link", name="join line").click()
+    page.get_by_label("What the node allows").select_option("guests")
+    check_page(page, "join")
+    page.get_by_role("button", name="Show the join line").click()
+    page.get_by_role("button", name="Copy the line").click()
+    expect(page.get_by_role("button", name="Copied")).to_be_visible()
+    line = page.evaluate("() => navigator.clipboard.readText()")
+    assert (line.startswith("curl "), line.endswith(" --allow guests --cluster"), "\n" in line) == (True, True, False)
+    check_page(page, "join-line")
+
+
+@pytest.mark.parametrize("is_local", [False, True])
+def test_the_command_prints_only_the_line(plane: Server, *, is_local: bool) -> None:
+    with sign_in(plane, "operator") as operator:
+        remote = {"NANNY_URL": plane.url, "NANNY_TOKEN": operator.headers["authorization"].split()[1]}
+    local = {**plane.env, "NANNY_DATA_DIR": str(plane.data_dir), "NANNY_PUBLIC_URL": plane.url}
+    argv = [str(Path(sys.executable).parent / "nanny-ops"), "join", "--allow", "Report"]
+    argv += ["--as", email("operator")] if is_local else []
+    done = run(argv, timeout=TIME_LIMIT, env={"PATH": os.defpath, **(local if is_local else remote)})
+    assert done.exit_code == 0, done.stderr
+    (line,) = done.stdout.decode().splitlines()
+    assert (f"{plane.url}/api/join/script " in line, line.endswith(" --allow report")) == (True, True)
