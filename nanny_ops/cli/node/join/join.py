@@ -120,7 +120,7 @@ class Joining:
     def plan(self, answer: Allowance | None) -> list[Step]:
         """Return the steps; the agent is started last, so that an earlier failure leaves it as it was."""
         known = control_plane.progress(self.settings, self.dependencies)
-        steps = []
+        steps: list[Step] = []
         if self.options.package and installation.is_from_wheelhouse():
             print("The agent was installed from a wheelhouse, and stays at its version.")
         elif self.options.package:
