@@ -1,6 +1,5 @@
 """For patching: the packages that close the holes of a target, computed from its packages as they are stored now."""
 
-from datetime import datetime
 from typing import NamedTuple
 
 from nanny_ops.control.advisories import matching, target
@@ -19,7 +18,7 @@ class Fix(NamedTuple):
     negligible: bool
 
 
-def of_target(tx: Tx, place: tuple[str, str], _now: datetime | None = None) -> list[Fix] | None:
+def of_target(tx: Tx, place: tuple[str, str]) -> list[Fix] | None:
     """Return the fixes that a target lacks, also held and accepted ones; None without advisories for it.
 
     ``place`` is its scope and its key, as in ``Upkeep``.
@@ -41,6 +40,6 @@ def is_known(tx: Tx, cve: str) -> bool:
     return bool(matching.knowledge_of(tx).facts(tx, [cve])[cve].listed_by)
 
 
-def not_running(tx: Tx, place: tuple[str, str], cve: str, _now: datetime | None = None) -> bool:
+def not_running(tx: Tx, place: tuple[str, str], cve: str) -> bool:
     """Return whether a target had the fix of a CVE installed but not running when it was last matched."""
     return exposure_store.is_waiting(tx, *place, cve)

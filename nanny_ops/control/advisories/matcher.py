@@ -131,7 +131,7 @@ class Matcher:
             row.unfixed = " ".join(sorted({verdict.component.name for verdict in match.verdicts if verdict.unfixed}))
             if match.not_covered and row.coverage == "covered":
                 row.coverage = "partial"
-                row.why = f"No feed describes {counted(len(match.not_covered), 'package')} from other sources."
+                row.why = f"It has {counted(len(match.not_covered), 'package')} that its distribution has not built."
             needs_restart = bool(kept.body.get("services") or kept.body.get("reboot_required"))
             findings = self._with_obstacles(tx, kept, match.findings())
             seen.append((one, Observation(installed, match, findings, needs_restart)))

@@ -21,7 +21,7 @@ from nanny_ops.errors import NotFound, SettingsError
 from nanny_ops.protocol.clock import now, stamp
 from nanny_ops.protocol.cve import STATE_WORDS, Coverage, CveFinding, Severity, normalize
 
-app = Noun("Known holes in installed packages.", cls=with_default("list"))
+app = Noun("Known holes in installed packages.", cls=with_default("list"), no_args_is_help=False)
 CveId = Annotated[str, typer.Argument(metavar="CVE", help="Its id, such as CVE-2024-6387.")]
 Guest = Annotated[str, typer.Option("--guest", help="Only on this guest: its number or name.")]
 Host = Annotated[str, typer.Option("--host", help="Only on this agent's host, not its guests.")]
@@ -29,7 +29,7 @@ LISTED_STATES = [state for state in STATE_WORDS if not state.startswith(("not_co
 
 
 def _states(counts: Mapping[str, int]) -> str:
-    return ", ".join(f"{count} {STATE_WORDS.get(state, state)}" for state, count in counts.items())
+    return "; ".join(f"{STATE_WORDS.get(state, state)}: {count}" for state, count in counts.items())
 
 
 def _percent(probability: float | None) -> str:

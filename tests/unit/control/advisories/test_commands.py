@@ -90,7 +90,7 @@ def test_the_commands_of_the_manual(run: Run, fleet: TestClient) -> None:
         result = run(line)
         assert result.exit_code == 0, (line, result.output, result.exception)
         printed[line.strip()] = " ".join(result.output.split())
-    assert f"{HOLE} yes unrated 25.0% openssh 1 fix available" in printed["list"]
+    assert f"{HOLE} yes unrated 25.0% openssh fix available: 1" in printed["list"]
     assert "Warning: The state of" in printed["list"]
     assert "100 web1 fix available openssh 1:9.2p1-2 1:9.2p1-2+deb12u3" in printed[f"show {HOLE}"]
     assert (OTHER in printed["list"], OTHER in printed["list --guest web1 --all"]) == (False, True)

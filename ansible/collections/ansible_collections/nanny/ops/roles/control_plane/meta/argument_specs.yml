@@ -85,6 +85,15 @@ argument_specs:
               Hours between scheduled dry runs that find pending updates of a host or guest; 0 disables
               them.
             type: int
+          advisory_feeds:
+            description: >-
+              Download security advisories from their publishers every six hours, to find known holes.
+            type: str
+            choices: ["on", "off"]
+          advisory_mirror:
+            description: >-
+              URL of a directory with the files of a bundle of advisories, fetched instead of the publishers.
+            type: str
           patch_node_limit:
             description: "Maximum number of patches at the same time on a node and its guests."
             type: int
