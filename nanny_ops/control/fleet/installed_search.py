@@ -9,7 +9,8 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import installed, patch_status
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.fleet.store import package_set_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import host_key
@@ -29,7 +30,7 @@ def find(tx: Tx, person: Person, name: str, limit: int, offset: int, version: st
 
     Raises ValidationFailed for a text that is neither.
     """
-    targets, known = _targets(tx, person.teams), installed.of_teams(tx, person.teams)
+    targets, known = _targets(tx, person.teams), fleet_installed.of_teams(tx, person.teams)
     matches = _matches(tx, {known[place].set_id for place in targets if place in known}, name.strip())
     found, versions = [], Counter[str]()
     for place, target in targets.items():

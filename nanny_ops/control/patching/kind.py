@@ -16,7 +16,8 @@ from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.fleet import guest_system, installed, patch_status
+from nanny_ops.control.fleet import guest_system, patch_status
+from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import patch_status_store, snapshot_store
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders import target as order_target
@@ -291,7 +292,7 @@ def _for_script(tx: Tx, spec: dict[str, Any], agent: Agent, script: Script, plac
     if spec.get("restart_services") and script_support.obstacle(agent, script, RESTART_SERVICES):
         spec = {name: value for name, value in spec.items() if not name.startswith("restart_")}
     if not script_support.obstacle(agent, script, INVENTORY):
-        spec["known_inventory"] = installed.known_digest(patch_status_store.find(tx, *place))
+        spec["known_inventory"] = fleet_installed.known_digest(patch_status_store.find(tx, *place))
     if not script_support.obstacle(agent, script, script_support.FIXES) and (fixes := cve.security_fixes(tx, place)):
         spec["fixes"] = fixes
     return spec

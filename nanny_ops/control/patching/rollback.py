@@ -8,7 +8,8 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import installed, own_machine, snapshot
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet import own_machine, snapshot
 from nanny_ops.control.fleet.store import (
     patch_status_store,
     proxmox_store,
@@ -81,7 +82,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             return
         scope, target = status_update.place(tx, order)
         if (kept := patch_status_store.find(tx, scope, target)) is not None:
-            body = {**kept.body, installed.KEY: None, "services": []}
+            body = {**kept.body, fleet_installed.KEY: None, "services": []}
             patch_status_store.put(tx, replace(kept, looked_at=None, tried_at=None, trouble=UNCHECKED, body=body))
         row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
         if order.outcome in DONE and row is not None and row.state in snapshot_store.MANAGED_STATES:

@@ -7,7 +7,8 @@ from typing import Any
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
-from nanny_ops.control.fleet import installed, old_qemu
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet import old_qemu
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -51,15 +52,15 @@ def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now
     After a rollback the target has its earlier packages again. They are unknown after a change that reports none.
     """
     before, report = _before(tx, order), metadata.report
-    found = before.body.get(installed.KEY)
+    found = before.body.get(fleet_installed.KEY)
     if report is not None and report.rolled_back:
         found = found and found | {"stale": {}}
     elif report is not None and report.installed is not None:
-        found = installed.after_order(tx, before, report, order.id, now)
+        found = fleet_installed.after_order(tx, before, report, order.id, now)
     elif order.spec.mode == "apply" and (metadata.package_list or metadata.outcome in UNLISTED):
         found = None
-    if found != before.body.get(installed.KEY):
-        patch_status_store.put(tx, replace(before, body={**before.body, installed.KEY: found}))
+    if found != before.body.get(fleet_installed.KEY):
+        patch_status_store.put(tx, replace(before, body={**before.body, fleet_installed.KEY: found}))
     if report is None or report.installed is None:
         return report
     return replace(report, installed=replace(report.installed, rows=[]))
@@ -71,9 +72,9 @@ def after_reboot(tx: Tx, order: StoredOrder) -> None:
     if kept is None:
         return
     body = {**kept.body, "services": [], old_qemu.KEY: None}
-    if found := kept.body.get(installed.KEY):
+    if found := kept.body.get(fleet_installed.KEY):
         kernel = {} if found.get("in_container") else {"kernel": "", "kernel_build": ""}
-        body |= {installed.KEY: found | kernel | {"stale": {}}, CHECK_DUE: True}
+        body |= {fleet_installed.KEY: found | kernel | {"stale": {}}, CHECK_DUE: True}
     patch_status_store.put(tx, replace(kept, body=body))
 
 
@@ -83,8 +84,10 @@ def after_restart(tx: Tx, order: StoredOrder, unit: str) -> None:
     if kept is None or names.isdisjoint(kept.body.get("services", ())):
         return
     body = {**kept.body, "services": [name for name in kept.body["services"] if name not in names]}
-    if (found := kept.body.get(installed.KEY)) and found["stale"]:
-        body[installed.KEY] = found | {"stale": {name: of for name, of in found["stale"].items() if name not in names}}
+    if (found := kept.body.get(fleet_installed.KEY)) and found["stale"]:
+        body[fleet_installed.KEY] = found | {
+            "stale": {name: of for name, of in found["stale"].items() if name not in names}
+        }
     patch_status_store.put(tx, replace(kept, body=body))
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from nanny_ops.control.fleet import installed
+from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.availability import Availability
@@ -65,7 +65,9 @@ def _waiting(run: Run) -> list[Target]:
 
 def _platforms(run: Run, targets: Sequence[Target]) -> dict[int, str]:
     kept = patch_status_store.get_many(run.tx, [run.progress.team_id], [target.place for target in targets])
-    return {target.position: rollout_tested.platform_of(installed.of(kept.get(target.place))) for target in targets}
+    return {
+        target.position: rollout_tested.platform_of(fleet_installed.of(kept.get(target.place))) for target in targets
+    }
 
 
 def _is_production(fleet: Availability, target: Target) -> bool:

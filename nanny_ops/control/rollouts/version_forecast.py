@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import installed
+from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.package_pattern import bare_name
@@ -36,7 +36,7 @@ def with_warnings(tx: Tx, team_id: str, terms: RolloutTerms, entries: Sequence[E
     if terms.versions != "tested" or terms.policy.mode != "apply" or not any(row.ring for row, _ in entries):
         return list(entries)
     kept = patch_status_store.get_many(tx, [team_id], [row.place for row, _ in entries])
-    found = {row.position: installed.of(kept.get(row.place)) for row, _ in entries}
+    found = {row.position: fleet_installed.of(kept.get(row.place)) for row, _ in entries}
     canaries = _canaries(tx, [entry for entry in entries if not entry[0].ring], found)
     result = []
     for row, planned in entries:

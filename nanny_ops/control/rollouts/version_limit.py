@@ -5,7 +5,7 @@ from dataclasses import asdict, replace
 from datetime import timedelta
 from itertools import islice
 
-from nanny_ops.control.fleet import installed
+from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
@@ -89,7 +89,7 @@ def _was_checked(run: Run, target: Target) -> bool:
 
 
 def _installed(run: Run, target: Target) -> Installed | None:
-    return installed.of(patch_status_store.find(run.tx, *target.place))
+    return fleet_installed.of(patch_status_store.find(run.tx, *target.place))
 
 
 def _tested(run: Run) -> dict[str, Tested]:

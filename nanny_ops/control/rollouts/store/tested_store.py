@@ -35,7 +35,7 @@ def of_succeeded(tx: Tx, rollout_id: str) -> list[Proof]:
     same = (targets.operation_id == tested_sets.c.rollout_id) & (targets.position == tested_sets.c.position)
     query = select(*(tested_sets.c[name] for name in Proof._fields[:-1]), targets.ring == 0).join(rollout_targets, same)
     query = query.where(tested_sets.c.rollout_id == rollout_id, targets.state == "succeeded")
-    return [Proof(*row) for row in tx.connection.execute(query.order_by(targets.ring, targets.position))]
+    return [Proof._make(row) for row in tx.connection.execute(query.order_by(targets.ring, targets.position))]
 
 
 def set_ids(tx: Tx) -> set[str]:

@@ -15,7 +15,8 @@ from nanny_ops.cli.operator.fleet import package as package_command
 from nanny_ops.client import Client
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.package import package_sets
-from nanny_ops.control.fleet import installed, installed_search, patch_status
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet import installed_search, patch_status
 from nanny_ops.control.fleet.store import package_set_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.installed import InstalledReport, InstalledSearch
@@ -120,7 +121,7 @@ def test_stale_services_need_a_restart_until_the_reboot(site: Site, database: Da
         ["web.service"],
     )
     site.end(stale, "db", mode="apply", reboot="always")
-    (found,) = database.read_now(lambda tx: installed.of_teams(tx, None)).values()
+    (found,) = database.read_now(lambda tx: fleet_installed.of_teams(tx, None)).values()
     assert (site.restarts(), found.not_running) == ({}, set())
 
 
