@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import Field, dataclass, fields
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -12,6 +12,12 @@ from nanny_ops.errors import Conflict
 
 #: How long a key is valid.
 LIFETIME = timedelta(days=1)
+#: Fields that requests got after keys were first stored. At their defaults they are no part of a digest, so that a
+#: request that is repeated across an upgrade is still the same.
+ADDED_FIELDS = frozenset(
+    {"allow_quorum_loss", "canary", "cves", "restart_except", "restart_services"}
+    | {"if_gone", "if_untested", "min_age_hours", "versions"}
+)
 
 
 @dataclass(frozen=True)
@@ -33,7 +39,16 @@ def read(person: Person, key: str, request: Any) -> RequestKey:
     Nor do those of one user's tokens for different teams, since the same request selects other machines there.
     """
     name = hashlib.sha256(f"{person.id}{_team(person)}|{key}".encode()).hexdigest() if key else None
-    return RequestKey(name, hashlib.sha256(json.dumps(asdict(request), sort_keys=True).encode()).hexdigest())
+    return RequestKey(name, hashlib.sha256(json.dumps(request, default=_content, sort_keys=True).encode()).hexdigest())
+
+
+def _content(record: Any) -> dict[str, Any]:
+    values = ((field, getattr(record, field.name)) for field in fields(record))
+    return {field.name: value for field, value in values if field.name not in ADDED_FIELDS or value != _default(field)}
+
+
+def _default(field: Field[Any]) -> Any:
+    return field.default_factory() if callable(field.default_factory) else field.default
 
 
 def _team(person: Person) -> str:

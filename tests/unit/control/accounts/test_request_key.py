@@ -2,11 +2,13 @@
 
 from dataclasses import dataclass
 
+import msgspec
 import pytest
 
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.reboot import RebootRequest
 
 
 @dataclass(frozen=True)
@@ -40,3 +42,21 @@ def test_a_key_of_one_team_is_none_of_another() -> None:
 
     assert key("team-1", ["patch"]) == key("team-1", None, "team-1") != key("team-2", ["patch"])
     assert key("team-1", None) == key("team-default", ["patch"]) == of("user-1", "k").name
+
+
+@pytest.mark.parametrize(
+    ("record", "body", "released"),
+    [
+        (RebootRequest, {"agent_id": "a"}, "63c3b538644dce29"),
+    ],
+)
+def test_a_request_has_the_digest_that_the_last_release_stored(record: type, body: dict, released: str) -> None:
+    """A new field of a request belongs into ``ADDED_FIELDS``."""
+    person = Person("user-1", "a@example.com", "a", False, {})
+    assert request_key.read(person, "k", msgspec.convert(body, record)).digest.startswith(released)
+
+
+def test_an_added_field_counts_once_it_is_used() -> None:
+    person, plain = Person("user-1", "a@example.com", "a", False, {}), PatchRequest(agent_id="a")
+    other = PatchRequest(agent_id="a", restart_services=True)
+    assert request_key.read(person, "k", plain).digest != request_key.read(person, "k", other).digest
