@@ -102,16 +102,16 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
             "findings": advisory_query.of_target(tx, person, guest_id, now),
             "usage": chart_pages.read(tx, row, period, now),
             "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
-            "proxmox_url": _proxmox_url(tx, row),
+            "proxmox_url": _proxmox_url(tx, proxmox_store.guest(tx, guest_id, person.teams)),
             "events": [found for found in events if found["id"] == guest_id][:8],
         }
 
     return visit.render("guest.html", **await visit.control.database.read(read))
 
 
-def _proxmox_url(tx: Tx, guest: proxmox_store.Guest | proxmox_store.Node) -> str:
+def _proxmox_url(tx: Tx, guest: proxmox_store.Guest | None) -> str:
     """Return the address of a guest in the web interface of its node; empty if it is gone or that is unknown."""
-    if not isinstance(guest, proxmox_store.Guest) or guest.gone_at:
+    if guest is None or guest.gone_at:
         return ""
     node = proxmox_store.known_node(tx, guest.scope, guest.node)
     return proxmox_url(node.ip, f"{guest.kind}/{guest.vmid}") if node else ""
