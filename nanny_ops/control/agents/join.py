@@ -64,8 +64,8 @@ def make_script(settings: Settings, url: str) -> Script:
         authority = _authority(settings) if url.startswith("https:") else ""
     except OSError as error:
         raise _unreadable(error) from error
-    cases = [f"    {name}) sha256={digest} ;;" for name, digest in sorted(digests.items())]
-    words = {"URL": shlex.quote(url), "AUTHORITY": shlex.quote(authority), "PACKAGES": "\n".join(cases)}
+    listed = "\n".join(f"{name} {digest}" for name, digest in sorted(digests.items()))
+    words = {"URL": shlex.quote(url), "AUTHORITY": shlex.quote(authority), "PACKAGES": shlex.quote(listed)}
     template = files(__package__).joinpath("join.sh").read_text("utf-8")
     return Script(re.sub("@([A-Z]+)@", lambda found: words[found[1]], template), url, bool(authority))
 

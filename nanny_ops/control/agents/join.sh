@@ -4,6 +4,7 @@
 set -eu
 url=@URL@
 authority=@AUTHORITY@
+packages=@PACKAGES@
 
 fail() { printf 'nanny-join: %s\n' "$*" >&2; exit 1; }
 
@@ -13,10 +14,8 @@ if ! command -v dpkg-deb >/dev/null || [ ! -x /usr/bin/python3 ]; then
 fi
 [ -n "${NANNY_JOIN_TOKEN:-}" ] || fail "NANNY_JOIN_TOKEN is missing; run the whole line."
 architecture=$(dpkg --print-architecture)
-case $architecture in
-@PACKAGES@
-    *) fail "The control plane has no package for $architecture; put one into its package_dir." ;;
-esac
+sha256=$(echo "$packages" | sed -n "s/^$architecture //p")
+[ -n "$sha256" ] || fail "The control plane has no package for $architecture; put one into its package_dir."
 
 # Not in /tmp, where programs may not be allowed to run. The folder holds no secret.
 work=$(mktemp -d /var/cache/nanny-join.XXXXXX)

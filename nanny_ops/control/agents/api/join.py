@@ -44,7 +44,7 @@ async def create_join_line(
     body: Annotated[NewJoinLine, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> JoinLine:
     """Create the line that joins a node; it works for one hour and is shown only once. Needs operator."""
-    person.teams_for("operator", "enrol")
+    person.granted_team("operator", "enrol", body.team_id)
     script = await asyncio.to_thread(join.make_script, control.settings, control.public_url)
     return await control.database.write(lambda tx: join.add_line(tx, person, body, script, control.clock()))
 

@@ -38,7 +38,7 @@ def test_the_line_vouches_for_script_ca_and_package(fleet: TestClient, authority
     line = fleet.post("/api/join", json={"allow": "guests", "cluster": True}).json()["line"]
     script = TestClient(fleet.app).get("/api/join/script").text
     assert hashlib.sha256(script.encode()).hexdigest() in line
-    assert (authority in script, f"amd64) sha256={hashlib.sha256(PACKAGE).hexdigest()} " in script) == (True, True)
+    assert (authority in script, f"amd64 {hashlib.sha256(PACKAGE).hexdigest()}" in script) == (True, True)
     assert re.fullmatch(
         r"curl -fsSko \S+ https://\S+/script && .* && \w+=nsk_\S+ sh \S+ --allow guests --cluster", line
     )
