@@ -123,7 +123,7 @@ def phase(plane: Plane, http: httpx.Client, name: str, budget: int, is_done: Cal
         slowest = max(slowest, time.perf_counter() - asked)
         if asked - began > 20 * budget:
             raise SystemExit(f"{name} does not end: {http.get('/api/advisory-feeds').text}")
-        time.sleep(0.25)
+        time.sleep(0.5)
     return [
         Figure(name, time.perf_counter() - began, "s", budget),
         Figure(f"{name}, CPU", cpu_seconds(plane.pid) - before, "s"),
@@ -142,7 +142,11 @@ def measure(plane: Plane, http: httpx.Client) -> list[Figure]:
     refresh.start()
     figures = phase(plane, http, "import", IMPORT, is_imported)
     figures.append(peak(plane, "import, peak memory of the server", MEMORY))
-    figures += phase(plane, http, "matching", MATCHING, lambda: not refresh.is_alive())
+    figures += phase(plane, http, "first matching", MATCHING, lambda: not refresh.is_alive())
+    changed = feeds.kev(*map(name_of, range(0, 42_300, 30)), name_of(7))  # every target depends on it
+    again = threading.Thread(target=lambda: http.put("/api/advisory-feeds/kev", content=changed).raise_for_status())
+    again.start()
+    figures += phase(plane, http, "matching anew", MATCHING, lambda: not again.is_alive())
     figures.append(peak(plane, "matching, peak memory of the server", None))
     first, worst = (http.get(f"/api/{path}").json()["items"][0] for path in ("cves", "cve-targets"))
     kernel = http.get("/api/cves?package=linux").json()["items"][0]["cve"]

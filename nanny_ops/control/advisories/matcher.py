@@ -17,7 +17,7 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.advisories import history, matching, target, totals
 from nanny_ops.control.advisories.feeds import epss
 from nanny_ops.control.advisories.history import Observation
-from nanny_ops.control.advisories.matching import Finding
+from nanny_ops.control.advisories.matching import Finding, Match
 from nanny_ops.control.advisories.store import acceptance_store, exposure_store, feed_store
 from nanny_ops.control.advisories.store.exposure_store import Exposure, MatchedTarget
 from nanny_ops.control.advisories.target import Target
@@ -102,7 +102,7 @@ class Matcher:
 
     def _plan(self, tx: Tx) -> tuple[list[str], list[_Due], list[str]]:
         """Return all teams, the targets to match, and the ids of those that are gone."""
-        now, teams, stored = self.clock(), team_store.every(tx), exposure_store.targets(tx, None)
+        now, teams, stored = self.clock(), team_store.every(tx), exposure_store.targets(tx, None, brief=True)
         feeds = [row.digest for row in feed_store.every(tx).values() if row.digest and row.name != epss.FEED.name]
         shared = {team: (feeds, self.supply.holds_mark(tx, team, now)) for team in teams}
         due = []
@@ -115,6 +115,8 @@ class Matcher:
             if before is None or before.basis != row.basis:
                 row.open, row.exploited = (before.open, before.exploited) if before else (0, 0)
                 due.append(_Due(found, before.basis if before else ""))
+        # Equal sets follow each other, so that a step prepares their findings once.
+        due.sort(key=lambda one: one.target.installed.set_id if one.target.installed else "")
         return teams, due, list(stored)
 
     def _observe(self, tx: Tx, due: Sequence[_Due]) -> list[tuple[_Due, Observation | None]]:
@@ -128,33 +130,39 @@ class Matcher:
                 seen.append((one, None))
                 continue
             row.not_covered = " ".join(match.not_covered)
-            row.unfixed = " ".join(sorted({verdict.component.name for verdict in match.verdicts if verdict.unfixed}))
+            row.unfixed = match.unfixed
             if match.not_covered and row.coverage == "covered":
                 row.coverage = "partial"
                 row.why = f"It has {counted(len(match.not_covered), 'package')} that its distribution has not built."
             needs_restart = bool(kept.body.get("services") or kept.body.get("reboot_required"))
-            findings = self._with_obstacles(tx, kept, match.findings())
+            findings = self._with_obstacles(tx, kept, match)
+            place = (row.team_id, row.scope, row.name)
+            running = (installed.set_id, installed.kernel, installed.kernel_build, installed.stale, needs_restart)
+            row.outcome = _digest(place, running, tx.found(("digest", id(findings)), partial(_digest, findings)))
             seen.append((one, Observation(installed, match, findings, needs_restart)))
         return seen
 
-    def _with_obstacles(
-        self, tx: Tx, kept: Upkeep, findings: dict[tuple[str, str], Finding]
-    ) -> dict[tuple[str, str], Finding]:
-        """Mark the fixes that are held, and those that the target's repositories offer or lack."""
-        fixable = {key: one for key, one in findings.items() if one.state in {"fix_available", "needs_subscription"}}
-        if not fixable:
-            return findings
-        offered = set(self.supply.offered(tx, kept))
-        held = self.supply.held(tx, kept, {name for one in fixable.values() for name in one.binaries}, self.clock())
-        for key, one in fixable.items():
-            is_offered = not offered.isdisjoint(one.binaries)
-            if name := next((name for name in one.binaries if name in held), ""):
-                findings[key] = one._replace(state="held", note=f"{name} is held: {held[name]}")
-            elif one.state == "needs_subscription" and is_offered:
-                findings[key] = one._replace(note=f"{one.note} An update is pending, which may be that one.")
-            elif one.state == "fix_available" and not is_offered:
-                findings[key] = one._replace(note="Its repositories offered no update at its last check.")
-        return findings
+    def _with_obstacles(self, tx: Tx, kept: Upkeep, match: Match) -> Mapping[tuple[str, str], Finding]:
+        names = {name for verdict in match.verdicts if verdict.findings for name in verdict.component.binaries}
+        offered = frozenset(self.supply.offered(tx, kept) if names else ())
+        held = self.supply.held(tx, kept, names, self.clock()) if names else {}
+        return tx.found(("findings", id(match), offered, *held.items()), lambda: _marked(match, offered, held))
+
+
+def _marked(match: Match, offered: frozenset[str], held: Mapping[str, str]) -> dict[tuple[str, str], Finding]:
+    """Return the findings, with the fixes marked that are held, and that the target's repositories offer or lack."""
+    findings = match.findings()
+    for key, one in findings.items():
+        if one.state not in {"fix_available", "needs_subscription"}:
+            continue
+        is_offered = not offered.isdisjoint(one.binaries)
+        if name := next((name for name in one.binaries if name in held), ""):
+            findings[key] = one._replace(state="held", note=f"{name} is held: {held[name]}")
+        elif one.state == "needs_subscription" and is_offered:
+            findings[key] = one._replace(note=f"{one.note} An update is pending, which may be that one.")
+        elif one.state == "fix_available" and not is_offered:
+            findings[key] = one._replace(note="Its repositories offered no update at its last check.")
+    return findings
 
 
 def _digest(*parts: Any) -> str:
@@ -163,19 +171,20 @@ def _digest(*parts: Any) -> str:
 
 def _record(tx: Tx, seen: Sequence[tuple[_Due, Observation | None]], now: datetime) -> None:
     tx.lock("exposures")
-    ids = [one.target.row.id for one, _ in seen]
-    stored, before = exposure_store.targets(tx, None, ids), defaultdict[str, list[Exposure]](list)
-    for old in exposure_store.open_on(tx, ids):
-        before[old.target_id].append(old)
+    stored = exposure_store.targets(tx, None, [one.target.row.id for one, _ in seen])
     rows: list[MatchedTarget] = []
-    changed: list[Exposure] = []
+    news: dict[str, tuple[MatchedTarget, Observation | None]] = {}
     for one, observation in seen:
-        row = one.target.row
-        if (stored[row.id].basis if row.id in stored else "") == one.before:
+        row, old = one.target.row, stored.get(one.target.row.id)
+        if (old.basis if old else "") == one.before:
             rows.append(row)
-            changed += history.changes(row, observation, before[row.id], now)
+            if not (old and observation and old.outcome == row.outcome):
+                news[row.id] = row, observation
+    before = defaultdict[str, list[Exposure]](list)
+    for exposure in exposure_store.open_on(tx, news):
+        before[exposure.target_id].append(exposure)
     exposure_store.put_targets(tx, rows)
-    exposure_store.save(tx, changed)
+    exposure_store.save(tx, [new for key, pair in news.items() for new in history.changes(*pair, before[key], now)])
 
 
 def _forget(tx: Tx, ids: Sequence[str], now: datetime) -> None:

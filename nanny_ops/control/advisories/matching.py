@@ -5,7 +5,7 @@ belongs to one state of the feeds, which their digests name.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
@@ -55,6 +55,8 @@ class Match(NamedTuple):
 
     verdicts: tuple[Verdict, ...]
     not_covered: tuple[str, ...]
+    #: The names of the components with unfixed holes, separated by blanks.
+    unfixed: str
 
     def findings(self) -> dict[tuple[str, str], Finding]:
         """Return the findings by CVE and source package."""
@@ -75,16 +77,19 @@ class Knowledge:
     releases: frozenset[str]
     _facts: dict[str, Facts] = field(default_factory=dict)
     _verdicts: dict[tuple[str, Component], Verdict] = field(default_factory=dict)
+    _unfixed: dict[tuple[str, str], list[Finding]] = field(default_factory=dict)
     _matches: dict[tuple[object, ...], Match] = field(default_factory=dict)
 
     def facts(self, tx: Tx, names: Collection[str]) -> dict[str, Facts]:
         """Return what all feeds say about some CVEs, also about those that none lists."""
         known = self._facts = self._facts if len(self._facts) < MAX_CACHED else {}
         missing: dict[str, Facts] = {name: Facts() for name in names if name not in known}
-        for _, page in feed_store.pages(tx, set(map(feed_content.cve_key, missing))):
-            for name, facts in feed_content.unpack_facts(page).items():
-                if name in missing:
-                    missing[name] = _merged(missing[name], facts)
+        by_key = defaultdict(list)
+        for name in missing:
+            by_key[feed_content.cve_key(name)].append(name)
+        for key, page in feed_store.pages(tx, by_key):
+            for name, facts in feed_content.unpack_facts(page, by_key[key]).items():
+                missing[name] = _merged(missing[name], facts)
         known.update(missing)
         return {name: known[name] for name in names}
 
@@ -99,17 +104,25 @@ class Knowledge:
             if (package_set := package_set_store.get(tx, installed.set_id)) is None:
                 return None
             components, not_covered = component.sort(package_set.system, package_set.packages, installed)
-            known[key] = Match(self._judge(tx, release, components), not_covered)
+            verdicts = self._judge(tx, release, components)
+            unfixed = sorted({verdict.component.name for verdict in verdicts if verdict.unfixed})
+            known[key] = Match(verdicts, not_covered, " ".join(unfixed))
         return known[key]
 
-    def unfixed(self, tx: Tx, release: str, names: Collection[str], cve: str = "") -> Iterator[Finding]:
-        """Yield the holes that ``Verdict.unfixed`` only names, or one of them; all versions of a package have them."""
-        found = [(name, one) for name, some in advisories_of(tx, release, names).items() for one in some]
-        found = [(name, one) for name, one in found if one.status == "open" and cve in ("", one.cve)]
-        facts = self.facts(tx, {one.cve for _, one in found})
-        for name, one in found:
-            if not facts[one.cve].exploited:
-                yield Finding(one.cve, name, "", "", "no_fix", _rating(one, facts[one.cve]), False, one.note, ())
+    def unfixed(self, tx: Tx, release: str, names: Collection[str]) -> list[Finding]:
+        """Return the holes that ``Verdict.unfixed`` only names; all versions of a package have them."""
+        known = self._unfixed = self._unfixed if len(self._unfixed) < MAX_CACHED else {}
+        if new := [name for name in names if (release, name) not in known]:
+            stored = advisories_of(tx, release, new)
+            holes = {name: [one for one in stored[name] if one.status == "open"] for name in new}
+            facts = self.facts(tx, {one.cve for some in holes.values() for one in some})
+            for name, some in holes.items():
+                known[release, name] = [
+                    Finding(one.cve, name, "", "", "no_fix", _rating(one, facts[one.cve]), False, one.note, ())
+                    for one in some
+                    if not facts[one.cve].exploited
+                ]
+        return [finding for name in names for finding in known[release, name]]
 
     def _judge(self, tx: Tx, release: str, components: Sequence[Component]) -> tuple[Verdict, ...]:
         known = self._verdicts = self._verdicts if len(self._verdicts) < MAX_CACHED else {}

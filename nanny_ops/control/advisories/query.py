@@ -1,10 +1,10 @@
 """What people are shown: CVEs, their states on hosts and guests, and what is not known."""
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import cast, get_args
+from typing import Any, cast, get_args
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import acceptance, component, matching, target, totals
@@ -21,6 +21,7 @@ from nanny_ops.protocol.cve import AdvisoryFeed, Coverage, Cve, CveCoverage, Cve
 from nanny_ops.protocol.plural import counted
 
 STATES: tuple[CveState, ...] = get_args(CveState)
+NO_AGENT = "No agent runs there."
 NO_ADVISORIES = (
     "There are no advisories, so nothing is known. An admin switches them on with the setting advisory_feeds, or "
     "imports a bundle with 'nanny-ops cve import'."
@@ -118,23 +119,14 @@ def show(tx: Tx, person: Person, cve: str, now: datetime) -> tuple[Cve, list[Cve
     """Return a CVE, and its state on every host and guest of a person's teams, the most urgent first."""
     rows, facts = _targets(tx, person.teams), matching.knowledge_of(tx).facts(tx, [cve])[cve]
     reasons, found = _reasons(tx, person.teams, now), dict[str, CveFinding]()
-    holes: list[tuple[str, Exposure | Finding]] = [*_unfixed(tx, cve, facts, rows.values())]
-    holes += [
-        (hole.target_id, hole) for hole in exposure_store.open_to(tx, person.teams, cve) if hole.target_id in rows
-    ]
+    holes: list[tuple[str, Exposure | Finding]] = [*_unfixed(tx, person.teams, cve, facts)]
+    holes += [(hole.target_id, hole) for hole in exposure_store.open_to(tx, person.teams, cve)]
+    holes = [pair for pair in holes if pair[0] in rows]
     for key, hole in sorted(holes, key=lambda pair: -STATES.index(pair[1].state)):  # the most urgent one stays
         found[key] = _finding(rows[key], hole, facts, reasons)
     packages = sorted({hole.package for _, hole in holes}) or list(facts.packages)
     severity = feed_content.highest(*{one.severity for one in found.values()} or {facts.severity})
-    states: dict[tuple[str, ...], tuple[CveState, str]] = {}
-    for row in rows.values():
-        if row.id not in found:
-            if (alike := (row.coverage, row.why, row.release, row.not_covered)) not in states:
-                states[alike] = _state_without_finding(row, facts)
-            (state, note), names = states[alike], {"target_id": row.id, "target": _kind(row.target), "name": row.name}
-            found[row.id] = CveFinding(cve=cve, state=state, note=note, **names)
-    if any(map(component.is_kernel, facts.packages)):
-        _lend_kernels(rows, found)
+    _add_others(cve, facts, rows.values(), found)
     counts = Counter(one.state for one in found.values())
     accepted = [row for row in acceptance_store.of_teams(tx, person.teams, now) if row.cve == cve]
     return Cve(
@@ -156,7 +148,7 @@ def _has_advisories(tx: Tx) -> bool:
 
 def _targets(tx: Tx, teams: Collection[str]) -> dict[str, MatchedTarget]:
     if _has_advisories(tx):
-        return exposure_store.targets(tx, teams)
+        return exposure_store.targets(tx, teams, brief=True)
     return {one.row.id: replace(one.row, why="There are no advisories.") for one in target.of_teams(tx, teams)}
 
 
@@ -201,14 +193,12 @@ def _finding(
     )
 
 
-def _unfixed(tx: Tx, cve: str, facts: Facts, rows: Iterable[MatchedTarget]) -> Iterable[tuple[str, Finding]]:
+def _unfixed(tx: Tx, teams: Collection[str], cve: str, facts: Facts) -> Iterable[tuple[str, Finding]]:
     """Yield the ids of the targets that have a CVE without a fix, each with its finding."""
-    by_release: dict[str, Sequence[Finding]] = {}
-    for row in rows:
-        if row.unfixed and row.release not in by_release:
-            by_release[row.release] = list(matching.knowledge_of(tx).unfixed(tx, row.release, facts.packages, cve))
-        names = f" {row.unfixed} "
-        yield from ((row.id, hole) for hole in by_release.get(row.release, ()) if f" {hole.package} " in names)
+    for release in exposure_store.releases(tx, teams):
+        for hole in matching.knowledge_of(tx).unfixed(tx, release, facts.packages):
+            if hole.cve == cve:
+                yield from ((key, hole) for key in exposure_store.with_unfixed(tx, teams, release, hole.package))
 
 
 def _state_without_finding(row: MatchedTarget, facts: Facts) -> tuple[CveState, str]:
@@ -232,16 +222,20 @@ def _is_alike(name: str, package: str) -> bool:
     return first in second or second in first
 
 
-def _lend_kernels(rows: Mapping[str, MatchedTarget], found: dict[str, CveFinding]) -> None:
-    """Give each container the state of its node's kernel."""
-    for key, row in rows.items():
-        if row.target.startswith("lxc:") and not found[key].package:
-            own, host = found[key], found.get(row.host_id)
-            note = f"It runs the kernel of its node {row.node}."
-            lent = host or replace(own, state="unknown", note="No agent runs there.")
-            found[key] = replace(
-                lent, target_id=key, target=own.target, name=own.name, note=f"{note} {lent.note}".strip()
-            )
+def _add_others(cve: str, facts: Facts, rows: Iterable[MatchedTarget], found: dict[str, CveFinding]) -> None:
+    """Add the targets without a finding; for a hole in the kernel, a container gets the state of its node."""
+    is_kernel = any(map(component.is_kernel, facts.packages))
+    states: dict[tuple[str, ...], tuple[CveState, str]] = {}
+    for row in sorted((row for row in rows if row.id not in found), key=lambda row: row.target.startswith("lxc:")):
+        values: dict[str, Any] = {"cve": cve, "target_id": row.id, "target": _kind(row.target), "name": row.name}
+        if is_kernel and row.target.startswith("lxc:"):
+            host = vars(found[row.host_id]) if row.host_id in found else {"state": "unknown", "note": NO_AGENT}
+            values = host | values | {"note": f"It runs the kernel of its node {row.node}. {host['note']}".strip()}
+        else:
+            if (alike := (row.coverage, row.why, row.release, row.not_covered)) not in states:
+                states[alike] = _state_without_finding(row, facts)
+            values["state"], values["note"] = states[alike]
+        found[row.id] = CveFinding(**values)
 
 
 def _is_open(one: CveFinding) -> bool:

@@ -15,7 +15,7 @@ from nanny_ops.control.advisories.store.exposure_store import COUNTED, MatchedTa
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 
-RANKS = {name: rank for rank, name in enumerate(SEVERITIES)}
+RANKS: dict[str, int] = {name: rank for rank, name in enumerate(SEVERITIES)}
 CRITICAL = RANKS["critical"]
 #: CVEs that an event names, and packages that a total names.
 MAX_ANNOUNCED, MAX_PACKAGES = 20, 10
@@ -55,8 +55,8 @@ def compute(tx: Tx, team_id: str, now: datetime) -> Totals:
     tallies: dict[str, _Tally] = defaultdict(_Tally)
     for cve, key, package, state, severity, exploited, has_fix in exposure_store.open_in_brief(tx, team_id):
         tallies[cve].add(bits.get(key, 0), package, state, severity)
-        if is_urgent(severity, exploited=exploited, has_fix=has_fix):
-            tallies[cve].open.add(key)
+        if key in targets and is_urgent(severity, exploited=exploited, has_fix=has_fix):
+            tallies[cve].open.add(targets[key].id)  # one string for each target, not one for each row
     for release, holders in _unfixed(targets.values(), bits).items():
         for finding in knowledge.unfixed(tx, release, holders):
             tallies[finding.cve].add(holders[finding.package], finding.package, finding.state, finding.severity)

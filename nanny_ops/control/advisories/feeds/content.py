@@ -2,7 +2,7 @@
 
 import zlib
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple, get_args
 
@@ -134,9 +134,10 @@ def unpack_advisories(page: bytes) -> list[Advisory]:
     return msgspec.json.decode(zlib.decompress(page), type=list[Advisory])
 
 
-def unpack_facts(page: bytes) -> Mapping[str, Facts]:
-    """Read stored facts, by CVE."""
-    return msgspec.json.decode(zlib.decompress(page), type=dict[str, Facts])
+def unpack_facts(page: bytes, names: Collection[str]) -> Mapping[str, Facts]:
+    """Read the stored facts of some CVEs, as far as a page has them."""
+    found = msgspec.json.decode(zlib.decompress(page), type=dict[str, msgspec.Raw])
+    return {name: msgspec.json.decode(found[name], type=Facts) for name in names if name in found}
 
 
 def _pack(value: Any) -> bytes:

@@ -1,6 +1,7 @@
 """Debian's security tracker: by source package and CVE, the state in each supported release."""
 
 from collections import defaultdict
+from itertools import groupby
 
 import msgspec
 
@@ -21,14 +22,14 @@ class _Release(msgspec.Struct):
 class _Hole(msgspec.Struct):
     #: An empty one is a list.
     releases: dict[str, _Release] | tuple[()]
-    description: str = ""
+    description: str | None = None
 
 
 def _read(document: Document, content: Content) -> None:
-    for package, holes in document.pairs("", dict[str, _Hole]):
+    for package, holes in groupby(document.values("*.*", _Hole), key=lambda pair: pair[0][0]):
         found: dict[str, list[Advisory]] = defaultdict(list)
-        for name, hole in holes.items():
-            content.describe(name, "debian", package, hole.description)
+        for (_, name), hole in holes:
+            content.describe(name, "debian", package, hole.description or "")
             for codename, state in dict(hole.releases).items():
                 if codename in RELEASES:
                     found[f"debian:{RELEASES[codename]}"] += _advisories(name, state)

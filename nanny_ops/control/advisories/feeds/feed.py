@@ -7,10 +7,9 @@ import io
 import lzma
 import zipfile
 import zlib
-from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from operator import itemgetter
+from itertools import chain
 from typing import IO, Any, TypeVar
 
 import ijson
@@ -23,8 +22,11 @@ from nanny_ops.protocol import text_file
 T = TypeVar("T")
 MB = 1_000_000
 CHUNK = 65_536
-#: How deep JSON may be nested, and the bytes after which that is checked.
-MAX_DEPTH, PIECE = 32, 2048
+#: How deep JSON may be nested.
+MAX_DEPTH = 32
+#: What ijson reports: a kind, and a key or a value.
+Event = tuple[str, Any]
+_STARTS, _ENDS = ("start_map", "start_array"), ("end_map", "end_array")
 
 
 class Document:
@@ -60,15 +62,20 @@ class Document:
             raise ValueError(f"it is larger than {self.cap // MB} MB, several times its usual size")
         return size
 
-    def pairs(self, path: str, kind: type[T]) -> Iterator[tuple[str, T]]:
-        """Yield the keys and values of the JSON object at a path, one at a time."""
-        for key, value in self._parse(ijson.kvitems_coro, path):
-            yield key, _convert(value, kind, key)
+    def values(self, path: str, kind: type[T]) -> Iterator[tuple[tuple[str, ...], T]]:
+        """Yield the JSON values at a path, one at a time, each with its keys. Raises ValueError.
+
+        In the path, ``*`` stands for each key of an object, and ``item`` for each element of a list.
+        """
+        for keys, value in _values_at(path.split("."), chain.from_iterable(self._events())):
+            try:
+                yield keys, msgspec.convert(value, kind)
+            except msgspec.ValidationError as error:
+                raise ValueError(f"it is in another format at {'.'.join(keys)[:100]!r} ({error})") from None
 
     def items(self, path: str, kind: type[T]) -> Iterator[T]:
-        """Yield the JSON values at a path, in which ``item`` stands for each element of a list."""
-        for value in self._parse(ijson.items_coro, path):
-            yield _convert(value, kind, path)
+        """Yield the same without their keys."""
+        return (value for _, value in self.values(path, kind))
 
     def lines(self) -> Iterator[str]:
         """Yield the lines of a text."""
@@ -80,15 +87,15 @@ class Document:
             yield from (line.decode() for line in whole if line)
         yield rest.decode()
 
-    def _parse(self, make_parser: Any, path: str) -> Iterator[Any]:
-        found = ijson.sendable_list()
-        parser = make_parser(found, path, use_float=True)
-        for piece in _shallow(self.chunks()):
-            parser.send(piece)
-            yield from found
-            found.clear()
+    def _events(self) -> Iterator[list[Event]]:
+        events = ijson.sendable_list()
+        parser = ijson.basic_parse_coro(events, use_float=True)
+        for chunk in filter(None, self.chunks()):
+            parser.send(chunk)
+            yield events
+            events.clear()
         parser.close()
-        yield from found
+        yield events
 
 
 @dataclass(frozen=True)
@@ -138,22 +145,31 @@ def refusal(feed: Feed, reason: str) -> ValidationFailed:
     return ValidationFailed(f"The feed {feed.name} was refused: {reason}. Nothing was changed; check its source.")
 
 
-def _shallow(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield JSON in pieces. Raises ValueError if it is nested deeply: ijson's memory grows with the square of that."""
-    events, depth = ijson.sendable_list(), 0
-    parser = ijson.basic_parse_coro(events, use_float=True)
-    for piece in (chunk[start : start + PIECE] for chunk in chunks for start in range(0, len(chunk), PIECE)):
-        parser.send(piece)
-        kinds = Counter(map(itemgetter(0), events))
-        depth += kinds["start_map"] + kinds["start_array"] - kinds["end_map"] - kinds["end_array"]
-        if depth > MAX_DEPTH:
-            raise ValueError("it is nested too deeply")
-        events.clear()
-        yield piece
+def _values_at(path: list[str], events: Iterator[Event]) -> Iterator[tuple[tuple[str, ...], Any]]:
+    """Find values by a path with wildcards, which ijson lacks; its own paths also grow with the square of the depth."""
+    keys: list[str] = []
+    for kind, value in events:
+        if kind == "map_key":
+            keys[-1] = value
+        elif kind in _ENDS:
+            keys.pop()
+        elif len(keys) == len(path) and all(part in ("*", key) for part, key in zip(path, keys, strict=True)):
+            yield tuple(keys), _build(kind, value, events, len(keys))
+        elif kind in _STARTS:
+            keys.append("item")
+            _check_depth(len(keys))
 
 
-def _convert(value: Any, kind: type[T], where: str) -> T:
-    try:
-        return msgspec.convert(value, kind)
-    except msgspec.ValidationError as error:
-        raise ValueError(f"it is in another format at {where[:64]!r} ({error})") from None
+def _build(kind: str, value: Any, events: Iterator[Event], depth: int) -> Any:
+    """Return the value that begins with an event."""
+    if kind not in _STARTS:
+        return value
+    _check_depth(depth)
+    if kind == "start_array":
+        return [_build(*event, events, depth + 1) for event in iter(events.__next__, ("end_array", None))]
+    return {key: _build(*next(events), events, depth + 1) for _, key in iter(events.__next__, ("end_map", None))}
+
+
+def _check_depth(depth: int) -> None:
+    if depth > MAX_DEPTH:
+        raise ValueError("it is nested too deeply")

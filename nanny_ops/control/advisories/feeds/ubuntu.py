@@ -51,10 +51,10 @@ def _read(version: str, document: Document, content: Content) -> None:
     if series != SERIES[version]:
         raise ValueError(f"it is for the release {series[:32]!r}, not for {SERIES[version]}")
     ratings = {}
-    for name, hole in document.pairs("security_issues.cves", _Hole):
+    for (*_, name), hole in document.values("security_issues.cves.*", _Hole):
         content.describe(name, summary=hole.description or "")
         ratings[name] = severity_of(hole.ubuntu_priority or "")
-    for source, package in document.pairs("packages", _Package):
+    for (_, source), package in document.values("packages.*", _Package):
         advisories = []
         for name, state in package.cves.items():
             content.describe(name, release, source)

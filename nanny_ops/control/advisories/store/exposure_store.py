@@ -6,7 +6,7 @@ from datetime import datetime
 from itertools import starmap
 from typing import Any, NamedTuple
 
-from sqlalchemy import ColumnElement, bindparam, case, delete, func, insert, select, true, update
+from sqlalchemy import ColumnElement, bindparam, case, delete, func, insert, literal, select, true, update
 
 from nanny_ops.control.db.database import Tx, oldest
 from nanny_ops.control.db.tables.advisory import COUNTED as COUNTED
@@ -41,7 +41,9 @@ class MatchedTarget:
     #: Source packages, separated by blanks: those that no feed describes, and those with holes that have no fix.
     not_covered: str = ""
     unfixed: str = ""
+    #: Digests of all that its matching depended on, and of all that its history depends on.
     basis: str = ""
+    outcome: str = ""
     checked_at: datetime | None = None
     #: CVEs that can be fixed or are exploited, and are not accepted; and the exploited ones among them.
     open: int = 0
@@ -116,11 +118,21 @@ def change_mark(tx: Tx) -> tuple[Any, ...]:
     return tuple(tuple(tx.connection.execute(query).one()) for query in queries)
 
 
-def targets(tx: Tx, teams: Collection[str] | None, ids: Collection[str] | None = None) -> dict[str, MatchedTarget]:
-    """Return the matched targets of some teams or of all, by id."""
-    query = select(cve_targets).where(true() if teams is None else cve_targets.c.team_id.in_(teams))
+def targets(
+    tx: Tx, teams: Collection[str] | None, ids: Collection[str] | None = None, *, brief: bool = False
+) -> dict[str, MatchedTarget]:
+    """Return the matched targets of some teams or of all, by id; if ``brief``, without ``unfixed``, which is long."""
+    columns = (literal("") if brief and column is cve_targets.c.unfixed else column for column in cve_targets.c)
+    query = select(*columns).where(true() if teams is None else cve_targets.c.team_id.in_(teams))
     rows = tx.connection.execute(query if ids is None else query.where(cve_targets.c.id.in_(ids))).all()
     return {row.id: row for row in starmap(MatchedTarget, rows)}
+
+
+def with_unfixed(tx: Tx, teams: Collection[str], release: str, package: str) -> list[str]:
+    """Return the ids of the targets of a release that have a package with unfixed holes."""
+    listed = (literal(" ") + cve_targets.c.unfixed + " ").contains(f" {package} ", autoescape=True)
+    query = select(cve_targets.c.id).where(cve_targets.c.team_id.in_(teams), cve_targets.c.release == release, listed)
+    return list(tx.connection.execute(query).scalars())
 
 
 def count_targets(tx: Tx, teams: Collection[str]) -> dict[Coverage, int]:
@@ -178,11 +190,14 @@ def open_in_brief(tx: Tx, team_id: str) -> Iterable[Sequence[Any]]:
 
 def save(tx: Tx, rows: Sequence[Exposure]) -> None:
     """Store new exposures, which have no ``seq``, and changed ones."""
-    values = [(row.seq, {name: value for name, value in vars(row).items() if name != "seq"}) for row in rows]
+    new = [vars(row).copy() for row in rows if row.seq is None]
+    changed = [{**vars(row), "row": row.seq} for row in rows if row.seq is not None]
+    for values in (*new, *changed):
+        del values["seq"]
     with tx.together():
-        if new := [row for seq, row in values if seq is None]:
+        if new:
             tx.execute(_ADD_EXPOSURE, *new)
-    tx.execute(_CHANGE_EXPOSURE, *({"row": seq, **row} for seq, row in values if seq is not None))
+    tx.execute(_CHANGE_EXPOSURE, *changed)
 
 
 def delete_old(tx: Tx, before: datetime) -> int:

@@ -38,7 +38,7 @@ support_ends = Table(
     Column("day", String(10), nullable=False),
 )
 
-#: The last matching of each host and guest; ``basis`` is a digest of all that it depended on.
+#: The last matching of each host and guest.
 cve_targets = Table(
     "cve_targets",
     metadata,
@@ -55,10 +55,11 @@ cve_targets = Table(
     Column("not_covered", Text, nullable=False),
     Column("unfixed", Text, nullable=False),
     Column("basis", String(64), nullable=False),
+    Column("outcome", String(64), nullable=False),
     Column("checked_at", Instant),
     Column("open", Integer, nullable=False),
     Column("exploited", Integer, nullable=False),
-    Index("ix_cve_targets_team_id", "team_id"),
+    Index("ix_cve_targets_team_id_coverage_release", "team_id", "coverage", "release"),
 )
 
 #: The history: one row for each time that a source package of a target had a hole with a fix, or an exploited one.

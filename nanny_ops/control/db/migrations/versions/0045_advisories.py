@@ -60,9 +60,9 @@ def _create_findings() -> None:
         {"id": ID, "team_id": ID, "scope": ID, "target": sa.String(length=128), "name": sa.Text(), "node": sa.Text()}
         | {"host_id": ID, "release": sa.Text(), "coverage": sa.String(length=16)}
         | dict.fromkeys(("why", "not_covered", "unfixed"), sa.Text())
-        | {"basis": ID, "checked_at": TIME, "open": sa.Integer(), "exploited": sa.Integer()},
+        | {"basis": ID, "outcome": ID, "checked_at": TIME, "open": sa.Integer(), "exploited": sa.Integer()},
         optional=("checked_at",),
-        indexes=[["team_id"]],
+        indexes=[["team_id", "coverage", "release"]],
     )
     _create(
         "exposures",
