@@ -35,8 +35,9 @@ BY_CODE = {kind.operator_code: kind for kind in (CodeRequired, CodeRefused, Seco
 
 
 def is_answer(answer: httpx.Response) -> bool:
-    """Return whether a response is a success, and not the page of a proxy."""
-    return answer.is_success and not intermediary.is_foreign(answer.status_code, answer.headers)
+    """Return whether a response is a success, and not the page of a proxy, which is never a download."""
+    is_download = answer.headers.get("content-disposition", "").startswith("attachment")
+    return answer.is_success and (is_download or not intermediary.is_foreign(answer.status_code, answer.headers))
 
 
 def refusal(answer: httpx.Response) -> NannyError:

@@ -11,8 +11,10 @@ from nanny_ops.client.response import decode_list
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import cve as wire_cve
+    from nanny_ops.protocol import cve_report as wire_report
 else:
     wire_cve = LazyModule("nanny_ops.protocol.cve")
+    wire_report = LazyModule("nanny_ops.protocol.cve_report")
 
 #: Seconds to wait for feeds to be fetched, read and matched, and for the matching alone.
 FETCHING, MATCHING = 3600.0, 300.0
@@ -55,6 +57,16 @@ class CveCalls(Calls):
         """List the CVEs of a guest or of an agent's host, the most urgent first; the filter is all. Raises NotFound."""
         rows = self._every(f"/api/cve-targets/{segment(target_id)}", filters, limit)
         return [self._record(wire_cve.CveFinding, row) for row in rows]
+
+    def cve_report(self, **filters: str) -> wire_report.CveReport:
+        """Report the holes of a period; filters are since, until, cve and target_id. Raises ValidationFailed."""
+        answer = self._send("GET", "/api/cve-report", query=filters, repeatable=True, timeout=MATCHING)
+        return self._record(wire_report.CveReport, self._json(answer))
+
+    def cve_report_file(self, form: str, **filters: str) -> bytes:
+        """Return the same as ``html``, ``csv`` or ``json``."""
+        query = {**filters, "format": form}
+        return self._send("GET", "/api/cve-report", query=query, repeatable=True, timeout=MATCHING).content
 
     def accept_cve(self, request: Mapping[str, Any]) -> wire_cve.CveAcceptance:
         """Accept a risk; fields as in CveAcceptanceRequest. Raises ValidationFailed, Forbidden, NotFound."""

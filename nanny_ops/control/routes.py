@@ -27,6 +27,7 @@ from nanny_ops.control.admin.api import team as team_api
 from nanny_ops.control.advisories import pages as advisory_pages
 from nanny_ops.control.advisories.api import cve as cve_api
 from nanny_ops.control.advisories.api import feed as feed_api
+from nanny_ops.control.advisories.api import report as cve_report_api
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.agents.api import enrollment as enrollment_api
 from nanny_ops.control.agents.api import join as join_api
@@ -173,6 +174,7 @@ ROUTERS = (
     agent_update_api.router,
     hold_api.router,
     cve_api.router,
+    cve_report_api.router,
     feed_api.router,
     playbook_api.router,
     playbook_run_api.router,

@@ -17,6 +17,7 @@ from nanny_ops.control.fleet import node_claim, node_watch, rollup
 from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
 from nanny_ops.control.investigations import trigger
+from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.orders import breaker, leases, lifecycle, relocation
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store.breaker_store import open_count
@@ -78,6 +79,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         _refresh_calendars,
         _investigate_scheduled,
         _announce_fixes,
+        _send_cve_reports,
     ):
         job = _guarded(partial(tick, ticker))
         scheduler.add_job(job, "interval", seconds=FLEET_INTERVAL, next_run_time=first)
@@ -140,6 +142,14 @@ async def _watch_nodes(ticker: Ticker) -> None:
 async def _announce_fixes(ticker: Ticker) -> None:
     for team_id in await ticker.database.read(lambda tx: announcement.find_due(tx, ticker.clock())):
         await ticker.database.write(partial(announcement.announce, team_id=team_id, now=ticker.clock()))
+
+
+async def _send_cve_reports(ticker: Ticker) -> None:
+    """Make the reports in a reader, since that of a large fleet takes seconds."""
+    now = ticker.clock()
+    for due in await ticker.database.read(lambda tx: cve_message.find_due(tx, now)):
+        made = await ticker.database.read(partial(cve_message.compose, due=due, settings=ticker.settings, now=now))
+        await ticker.database.write(partial(cve_message.enqueue, due=due, made=made, now=now))
 
 
 async def _drop_lapsed_approvals(ticker: Ticker) -> None:

@@ -164,6 +164,33 @@ class Settings(BaseModel):
         "",
         description="URL of a directory with the files of a bundle of advisories, fetched instead of the publishers.",
     )
+    cve_exploited_days: int = Field(
+        7, ge=0, le=3650, description="Days from the fix of an exploited CVE until it is overdue; 0 sets no deadline."
+    )
+    cve_critical_days: int = Field(
+        14, ge=0, le=3650, description="Days from the fix of a critical CVE until it is overdue; 0 sets no deadline."
+    )
+    cve_high_days: int = Field(
+        14,
+        ge=0,
+        le=3650,
+        description="Days from the fix of a CVE of high severity until it is overdue; 0 sets no deadline.",
+    )
+    cve_medium_days: int = Field(
+        90,
+        ge=0,
+        le=3650,
+        description="Days from the fix of a CVE of medium severity until it is overdue; 0 sets no deadline.",
+    )
+    cve_low_days: int = Field(
+        0,
+        ge=0,
+        le=3650,
+        description="Days from the fix of a CVE of low severity until it is overdue; 0 sets no deadline.",
+    )
+    cve_unrated_days: int = Field(
+        30, ge=0, le=3650, description="Days from the fix of an unrated CVE until it is overdue; 0 sets no deadline."
+    )
     patch_node_limit: int = Field(
         4, ge=1, description="Maximum number of patches at the same time on a node and its guests."
     )

@@ -5,7 +5,7 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from annotated_types import MaxLen, MinLen
 
-NotificationRule = Literal["failures", "changes", "digest", "all"]
+NotificationRule = Literal["failures", "changes", "digest", "all", "cves-weekly", "cves-monthly"]
 Severity = Literal["info", "success", "warning", "failure"]
 DeliveryStatus = Literal["pending", "sent", "failed"]
 Url = Annotated[str, MinLen(1), MaxLen(2000)]
@@ -69,7 +69,7 @@ class NotificationTarget:
 
 @dataclass(frozen=True, kw_only=True)
 class Notification:
-    """A message and a webhook's body. ``type`` is the kind of the event in ``data``, or ``digest`` or ``test``."""
+    """A message and a webhook's body; ``type`` is the kind of an event, ``digest``, ``cve.report`` or ``test``."""
 
     id: str
     type: str

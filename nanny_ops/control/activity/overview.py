@@ -9,6 +9,7 @@ from nanny_ops.control.activity import order_history
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.activity.order_history import NamedOrder
 from nanny_ops.control.activity.store import STOPPED
+from nanny_ops.control.advisories import attention as cve_attention
 from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Tx
@@ -55,6 +56,7 @@ class Overview:
     #: Recent patches without the protection that was asked for, and the warnings of policies by the id of their agent.
     unprotected: list[NamedOrder]
     policy_warnings: dict[str, str]
+    cves: cve_attention.CveAttention
 
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
@@ -84,6 +86,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         last_day=activity_store.count_by_status(tx, last_day),
         unprotected=order_history.with_names(tx, bare),
         policy_warnings=policy_store.warnings(tx, person.teams),
+        cves=cve_attention.load(tx, person, settings, now),
     )
 
 

@@ -17,7 +17,15 @@ from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
 #: Names by group. Each must be read from the process's one ``Settings`` at every use, and never copied at the start.
 GROUPS = {
     "Patching": ("survey_hours", "patch_node_limit", "patch_storage_limit", "patch_cluster_limit"),
-    "CVEs": ("advisory_feeds",),
+    "CVEs": (
+        "advisory_feeds",
+        "cve_exploited_days",
+        "cve_critical_days",
+        "cve_high_days",
+        "cve_medium_days",
+        "cve_low_days",
+        "cve_unrated_days",
+    ),
     "Snapshots": ("snapshot_keep", "snapshot_max_age_hours", "snapshot_prune"),
     "Investigations": ("investigation_after_patch", "investigation_schedule_hours", "llm_daily_tokens"),
     "Conversations": ("rate_limit_requests", "max_message_length", "max_thread_messages"),

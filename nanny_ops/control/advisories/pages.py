@@ -8,11 +8,14 @@ from fastapi import Query, Response
 from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.api import cve as cve_api
 from nanny_ops.control.advisories.api import feed as feed_api
+from nanny_ops.control.advisories.api import report as cve_report_api
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.http.page import Paging
+from nanny_ops.control.reports import cve_file
 from nanny_ops.protocol.cve import ID as CVE_ID
 from nanny_ops.protocol.cve import Coverage, CveState, normalize
+from nanny_ops.protocol.cve_report import STATUS_WORDS, Status
 
 router = make_router()
 Text = Annotated[str, Query(max_length=255)]
@@ -58,6 +61,38 @@ async def show_target(visit: AsVisit, paging: Paging, target_id: str, show: Show
     """Show the CVEs of a host or guest."""
     listed = await cve_api.get_cve_target(target_id, visit.person, visit.control, paging, show == "all")
     return visit.render("cve_target.html", listed=listed, show=show)
+
+
+@router.get("/cve-report")
+@directory.page("CVE report", "cve-report", also="audit proof evidence deadlines overdue history print csv")
+async def show_cve_report(
+    visit: AsVisit,
+    paging: Paging,
+    wanted: cve_report_api.Wanted,
+    status: Status | Literal[""] = "",
+    form: Annotated[Literal["", "html", "csv"], Query(alias="format")] = "",
+) -> Response:
+    """Show the holes of a period, or return them as a file."""
+    if form:
+        file = await cve_report_api.get_cve_report(visit.person, visit.control, wanted, form)
+        if form == "html":  # shown at once, to be printed
+            del file.headers["Content-Disposition"]
+        return file
+    report = await cve_report_api.read(visit.person, visit.control, wanted)
+    summary, found = report.summary, [one for one in report.records if status in ("", one.status)]
+    tabs = [(name, f"{STATUS_WORDS[name].capitalize()} ({count:,})") for name, count in summary.counts.items()]
+    return visit.render(
+        "cve_report.html",
+        summary=summary,
+        days=cve_file.days_of(summary),
+        tone=cve_file.tone_of(summary),
+        wanted=wanted,
+        status=status,
+        tabs=[("", "All"), *tabs],
+        listed=paging.of(found[paging.offset :][: paging.limit], len(found)),
+        words=STATUS_WORDS,
+        tones=cve_file.TONES,
+    )
 
 
 @router.post("/cve-acceptances")

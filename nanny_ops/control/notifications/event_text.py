@@ -91,6 +91,8 @@ _PAGES = {
 }
 #: Schedules that a message considers.
 MAX_SCHEDULES = 100
+#: CVEs that a message names.
+MAX_CVES = 10
 
 
 class Text(NamedTuple):
@@ -109,6 +111,8 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     zone = wording.zone_of(tx, team_id, schedule.window_id if schedule else "")
     if kind == "security.waiting":
         return _security(tx, team_id, detail, zone)
+    if kind == "cve.exposed":
+        return _exposed(detail)
     happened, lines = _ending(tx, record) if kind.endswith(".ended") else (HAPPENED.get(kind) or _words(kind), [])
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
@@ -169,6 +173,21 @@ def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | No
     at, name = min(nights, default=(None, ""))
     lines.append(f"Next night: {wording.local(at, zone)} ({name})" if at else "No schedule will install them.")
     return Text(f"Security updates wait on {guests_and_hosts(total, detail['hosts'])}", lines, "/console/updates")
+
+
+def _exposed(detail: Mapping[str, Any]) -> Text:
+    cves, total = detail["cves"], detail["count"]
+    lines = [
+        f"{one['cve']} in {', '.join(one['packages'])} is {'exploited' if one['exploited'] else one['severity']}, "
+        f"and open on {counted(one['targets'], 'host or guest', 'hosts and guests')}"
+        for one in cves[:MAX_CVES]
+    ]
+    first = cves[0]["cve"]
+    if total == 1:
+        advice = f"See where, and whether there is a fix: nanny-ops cve show {first}"
+        return Text(lines[0], [advice], f"/console/cves/{first}")
+    lines += [f"and {total - len(lines):,} more"] if total > len(lines) else []
+    return Text(f"{counted(total, 'new exploited or critical CVE')}, such as {first}", lines, "/console/cves")
 
 
 def _with_rest(named: str, total: int, shown: int) -> str:

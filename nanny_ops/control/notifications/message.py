@@ -2,7 +2,7 @@
 
 import uuid
 from collections.abc import Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from datetime import datetime
 from functools import cache
 from pathlib import Path
@@ -28,10 +28,12 @@ class Message(Notification):
 
     html: str = ""
     short: str = ""
+    #: Texts that a mail has attached, by the name of their file.
+    files: dict[str, str] = field(default_factory=dict)
 
     def to_notification(self) -> Notification:
         """Return what webhooks and the API show."""
-        return Notification(**{field.name: getattr(self, field.name) for field in fields(Notification)})
+        return Notification(**{one.name: getattr(self, one.name) for one in fields(Notification)})
 
 
 def of_event(tx: Tx, event: Event, record: rule.Record, address: str) -> Message:

@@ -23,9 +23,11 @@ MANUAL = "notifications#add-a-target"
 #: Each rule: its name, and what it sends.
 RULES = {
     "digest": ("Report", "after each patch night, rollout and node maintenance"),
-    "failures": ("Failures", "at once, with dead nodes, new security updates and causes found"),
+    "failures": ("Failures", "at once, with dead nodes, new security updates, exploited CVEs and causes found"),
     "changes": ("Changes", "failures and recoveries, but a repeated failure only once"),
     "all": ("Everything", "every event"),
+    "cves-weekly": ("Weekly CVE report", "on Mondays; by mail with a printable page and CSV"),
+    "cves-monthly": ("Monthly CVE report", "the same on the first of each month"),
 }
 
 

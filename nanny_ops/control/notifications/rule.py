@@ -41,6 +41,8 @@ def severity(record: Record) -> Severity:
     kind, outcome = record["kind"], record["detail"].get("outcome")
     if record["detail"].get("planned"):
         return "info"
+    if kind == "cve.exposed":
+        return "failure" if any(one["exploited"] for one in record["detail"].get("cves", ())) else "warning"
     if kind.endswith(".ended"):
         if outcome in GOOD and (record["detail"].get("unprotected") or record["detail"].get("cause")):
             return "warning"

@@ -30,7 +30,7 @@ _ADVICE: tuple[tuple[type[Exception], str], ...] = (
 )
 
 
-def send(plugin: Any, message: Mapping[str, str], *, html: bool) -> None:
+def send(plugin: Any, message: Mapping[str, Any], *, html: bool) -> None:
     """Send a message with the settings of Apprise's plugin for mail. Raises ServiceFailed."""
     if not plugin.targets:
         raise ServiceFailed("The URL has no valid recipient; add ?to=ADDRESS.")
@@ -64,7 +64,7 @@ def _context(plugin: Any) -> ssl.SSLContext:
     return context
 
 
-def _mail(plugin: Any, message: Mapping[str, str], *, html: bool) -> EmailMessage:
+def _mail(plugin: Any, message: Mapping[str, Any], *, html: bool) -> EmailMessage:
     mail = EmailMessage(SMTP.clone(cte_type="7bit"))
     headers = {
         "Subject": f"[nanny-ops] {message['title']}",
@@ -86,4 +86,6 @@ def _mail(plugin: Any, message: Mapping[str, str], *, html: bool) -> EmailMessag
     mail.set_content("\n\n".join(filter(None, [message["body"], message["url"]])))
     if html and message["html"]:
         mail.add_alternative(message["html"], subtype="html")
+    for name, text in message.get("files", {}).items():
+        mail.add_attachment(text.encode(), "text", name.rpartition(".")[2], filename=name, params={"charset": "utf-8"})
     return mail

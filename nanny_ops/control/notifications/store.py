@@ -138,14 +138,20 @@ def set_failing(tx: Tx, target_id: str, subject: str, *, failing: bool) -> bool:
     return failing != was_failing
 
 
+def last_cause(tx: Tx, target_id: str, place: str) -> str:
+    """Return what :func:`swap_cause` has stored for a place; for the rule of a CVE report, the end of its period."""
+    chosen = (failures.c.target_id == target_id) & failures.c.subject.startswith(place)
+    return (tx.connection.execute(select(failures.c.subject).where(chosen)).scalar() or "").removeprefix(place)
+
+
 def swap_cause(tx: Tx, target_id: str, place: str, cause: str) -> str:
     """Store the cause that was last found in a place, empty for none, and return the one before; both are digests."""
     chosen = (failures.c.target_id == target_id) & failures.c.subject.startswith(place)
-    before = tx.connection.execute(select(failures.c.subject).where(chosen)).scalar() or ""
+    before = last_cause(tx, target_id, place)
     tx.connection.execute(delete(failures).where(chosen))
     if cause:
         tx.connection.execute(insert(failures), {"target_id": target_id, "subject": place + cause})
-    return before.removeprefix(place)
+    return before
 
 
 def has_message(tx: Tx, target_id: str, message_id: str) -> bool:

@@ -38,6 +38,12 @@ def test_from_the_list_to_an_accepted_risk(tmp_path: Path, open_console: OpenCon
         page.goto(f"/console/guests/{site.ids['g100']}")
         expect(page.locator("#cves")).to_contain_text(C)
         check_page(page, "guest-with-cves")
+        page.goto("/console/cve-report")
+        expect(page.get_by_role("row", name=A)).to_contain_text("<img src=x> is firewalled")
+        check_page(page, "cve-report")
+        page.get_by_role("link", name="Printable page").click()
+        expect(page.get_by_role("row", name=A)).to_contain_text("<img src=x> is firewalled")
+        expect(page.locator("table").first).to_have_css("border-collapse", "collapse")  # its policy allows its styles
 
         database.write_now(lambda tx: put_packages(tx, "g101", OLD, now()))
         plane.control.bus.wake()

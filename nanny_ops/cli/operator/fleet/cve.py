@@ -4,11 +4,12 @@ import sys
 from collections.abc import Mapping
 from dataclasses import asdict
 from datetime import timedelta
+from pathlib import Path
 from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.fleet import cve_feed
+from nanny_ops.cli.operator.fleet import cve_feed, cve_report
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
@@ -187,6 +188,29 @@ def list_acceptances(
     with connect() as client:
         rows = [asdict(row) for row in client.cve_acceptances(limit, active=str(not every))]
     show(rows, ACCEPTANCE_COLUMNS, as_json=as_json)
+
+
+@app.command("report")
+def report(
+    since: Annotated[str, typer.Option(help="The first day, such as 2026-01-01 (UTC); default: 30 days before.")] = "",
+    until: Annotated[str, typer.Option(help="The last day; default: now.")] = "",
+    cve: Annotated[str, typer.Option(help="Only this CVE.")] = "",
+    guest: Guest = "",
+    host: Host = "",
+    output: Annotated[Path | None, typer.Option(help="Write a file: .html to print, .csv or .json.")] = None,
+    as_json: AsJson = False,
+    limit: Limit = 100,
+) -> None:
+    """Report what was open, overdue, accepted and closed in a period, when, and by which order."""
+    form = cve_report.format_of(output) if output else ""
+    with connect() as client:
+        filters = {"since": since, "until": until, "cve": cve, "target_id": _target_id(client, guest, host)}
+        if output:
+            cve_report.write(output, client.cve_report_file(form, **filters))
+        elif as_json:
+            show_one(asdict(client.cve_report(**filters)), as_json=True)
+        else:
+            cve_report.print_report(client.cve_report(**filters), limit)
 
 
 app.command("feeds")(cve_feed.list_feeds)

@@ -49,7 +49,10 @@ LOG_COLUMNS: dict[str, Column] = {
 Name = Annotated[str, typer.Argument(help="The target's name.")]
 UrlFile = Annotated[Path | None, typer.Option(help="File with a URL; - to type or pipe it.")]
 SecretFile = Annotated[Path | None, typer.Option(help="File with a webhook's signing secret.")]
-Rules = Annotated[list[str] | None, typer.Option("--rule", help="report, failures, changes, all; repeatable.")]
+Rules = Annotated[
+    list[str] | None,
+    typer.Option("--rule", help="report, failures, changes, all, cves-weekly, cves-monthly; repeatable."),
+]
 Events = Annotated[list[str] | None, typer.Option("--event", help="Only events like 'rollout.*'; repeatable.")]
 
 Mail = Annotated[list[str] | None, typer.Option("--mail", help="Mail to this address; repeatable.")]
@@ -188,7 +191,9 @@ def _fields(url: str, secret: Path | None, rules: list[str] | None, events: list
     rules, events = _words(rules), _words(events)
     for rule in rules:
         if rule not in RULES:
-            raise SettingsError(f"There is no rule {rule!r}; use report, failures, changes or all.")
+            raise SettingsError(
+                f"There is no rule {rule!r}; use report, failures, changes, all, cves-weekly or cves-monthly."
+            )
     chosen = list(dict.fromkeys(RULES[rule] for rule in rules))
     fields = {"url": url, "secret": secret and _read(secret, "Secret"), "rules": chosen, "events": events}
     return {name: value for name, value in fields.items() if value}

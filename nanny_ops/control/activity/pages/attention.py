@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.activity.overview import MAX_SHOWN, Overview
+from nanny_ops.control.advisories.attention import MAX_NAMED, CveAttention
 from nanny_ops.control.console import display, terms
 from nanny_ops.control.console.display import plural, short, words
 from nanny_ops.control.console.navigation import node_url
@@ -15,12 +16,15 @@ from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
 from nanny_ops.protocol import units
 from nanny_ops.protocol.agent import Agent
 from nanny_ops.protocol.enrollment import LIMITED
+from nanny_ops.protocol.plural import counted
+from nanny_ops.protocol.report import first_of
 from nanny_ops.protocol.rollout import Rollout
 
 #: How many items of one kind are listed before a link leads to the others.
 FIRST_FEW = 4
 AGENTS, GUESTS, NODES = "/console/agents", "/console/guests", "/console/nodes"
 ORDERS, SCHEDULES = "/console/orders", "/console/schedules"
+TARGETS = ("host or guest", "hosts and guests")
 
 
 @dataclass(frozen=True)
@@ -55,12 +59,14 @@ def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
         *_outages(fleet),
         *_agents_out_of_service(fleet),
         *_failed_work(fleet),
+        *_urgent_cves(fleet.cves),
         *_security_updates(guests, host_updates["security"]),
         *_doubtful_work(fleet),
         *_node_warnings(fleet),
         *_reboots(fleet, guests),
         *_unknown_states(fleet, guests),
         *_unknown_updates(guests, host_updates["unknown"]),
+        *_unknown_cves(fleet.cves),
     ]
 
 
@@ -114,6 +120,23 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
         yield Item("bad", f"{ORDERS}/{order.id}", title, order.reason, order.finished_at)
     if fleet.failure_count > len(fleet.failures):
         yield Item("bad", f"{ORDERS}?state=failed", f"More failed orders: {fleet.failure_count - len(fleet.failures)}")
+
+
+def _urgent_cves(cves: CveAttention) -> Iterator[Item]:
+    if cves.overdue:
+        names = first_of([f"{row.cve} on {counted(row.targets, *TARGETS)}" for row in cves.overdue], MAX_NAMED)
+        title = f"{counted(len(cves.overdue), 'CVE is', 'CVEs are')} overdue"
+        yield Item("bad", "/console/cve-report?status=overdue", title, f"{names}.")
+    if cves.exploited:
+        title = f"{counted(cves.exploited_count, 'exploited CVE is', 'exploited CVEs are')} open"
+        more = " and more" if cves.exploited_count > len(cves.exploited) else ""
+        yield Item("bad", "/console/cves?show=exploited", title, f"{', '.join(cves.exploited)}{more}.")
+
+
+def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
+    if cves.unknown:
+        title = f"CVEs unknown for {counted(cves.unknown, *TARGETS)}"
+        yield Item("unknown", "/console/cve-targets", title, "There is no current check or feed for them.")
 
 
 def _security_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:

@@ -1,0 +1,36 @@
+"""Deadlines for closing holes. They run from the time when a fix was first known, so a hole without one has none."""
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.advisories.store import history_store
+from nanny_ops.control.advisories.store.exposure_store import Exposure
+from nanny_ops.control.advisories.store.history_store import EXPLOITED, Overdue
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.settings import Settings
+
+
+def days_of(settings: Settings) -> dict[str, int]:
+    """Return the days for exploited holes and for each severity that has a deadline."""
+    days = {
+        EXPLOITED: settings.cve_exploited_days,
+        "critical": settings.cve_critical_days,
+        "high": settings.cve_high_days,
+        "medium": settings.cve_medium_days,
+        "low": settings.cve_low_days,
+        "unrated": settings.cve_unrated_days,
+    }
+    return {name: number for name, number in days.items() if number}
+
+
+def due_at(hole: Exposure, days: Mapping[str, int]) -> datetime | None:
+    """Return the deadline of a hole; if it is exploited, the earlier of the two."""
+    allowed = [days[name] for name in (hole.severity, EXPLOITED if hole.exploited else "") if name in days]
+    return hole.fixable_at + timedelta(days=min(allowed)) if hole.fixable_at and allowed else None
+
+
+def overdue(tx: Tx, person: Person, settings: Settings, now: datetime) -> list[Overdue]:
+    """Return the CVEs that are open after their deadline and not accepted, those with the oldest fix first."""
+    limits = {name: now - timedelta(days=number) for name, number in days_of(settings).items()}
+    return history_store.overdue(tx, person.teams, limits, now)

@@ -1,0 +1,70 @@
+"""Queries of the history of holes, for deadlines and reports."""
+
+from collections.abc import Collection, Mapping
+from datetime import datetime
+from itertools import starmap
+from typing import NamedTuple
+
+from sqlalchemy import exists, false, func, or_, select
+
+from nanny_ops.control.advisories.store.exposure_store import Exposure
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.advisory import cve_acceptances, exposures
+from nanny_ops.control.db.tables.core import operations, package_changes
+from nanny_ops.control.fleet.store.inventory_store import chunks
+
+#: The key of the deadline for exploited holes, beside those of severities.
+EXPLOITED = "exploited"
+_HOLE, _ACCEPTED = exposures.c, cve_acceptances.c
+
+
+class Overdue(NamedTuple):
+    """A CVE, and the number of hosts and guests on which it is overdue."""
+
+    cve: str
+    targets: int
+
+
+def overdue(tx: Tx, teams: Collection[str], limits: Mapping[str, datetime], now: datetime) -> list[Overdue]:
+    """Return what is open and not accepted, and has had a fix since before the limit for its severity."""
+    late = (
+        (_HOLE.exploited if name == EXPLOITED else _HOLE.severity == name) & (_HOLE.fixable_at < limit)
+        for name, limit in limits.items()
+    )
+    accepted = exists().where(
+        _ACCEPTED.team_id == _HOLE.team_id,
+        _ACCEPTED.cve == _HOLE.cve,
+        (_ACCEPTED.target_id == "") | (_ACCEPTED.target_id == _HOLE.target_id),
+        _ACCEPTED.removed_at.is_(None),
+        _ACCEPTED.until > now,
+    )
+    query = select(_HOLE.cve, func.count(_HOLE.target_id.distinct())).group_by(_HOLE.cve)
+    query = query.where(_HOLE.closed_at.is_(None), _HOLE.team_id.in_(teams), or_(false(), *late), ~accepted)
+    return list(starmap(Overdue, tx.connection.execute(query.order_by(func.min(_HOLE.fixable_at), _HOLE.cve))))
+
+
+def open_between(tx: Tx, teams: Collection[str], since: datetime, until: datetime, **equal: str) -> list[Exposure]:
+    """Return the holes that were open at some time of a period; ``equal`` has values of columns, empty for any."""
+    query = select(exposures).filter_by(**{name: value for name, value in equal.items() if value})
+    query = query.where(_HOLE.team_id.in_(teams), _HOLE.first_seen_at < until)
+    query = query.where(_HOLE.closed_at.is_(None) | (_HOLE.closed_at >= since))
+    return list(starmap(Exposure, tx.connection.execute(query)))
+
+
+def first_seen(tx: Tx, teams: Collection[str]) -> datetime | None:
+    """Return the time of the oldest record."""
+    found: datetime | None = tx.connection.execute(
+        select(func.min(_HOLE.first_seen_at)).where(_HOLE.team_id.in_(teams))
+    ).scalar()
+    return found
+
+
+def without_changes(tx: Tx, order_ids: Collection[str]) -> set[str]:
+    """Return those of some orders that were dry runs or have changed no package."""
+    is_idle = ~exists().where(package_changes.c.operation_id == operations.c.id)
+    query = select(operations.c.id).where((operations.c.request["mode"].as_string() == "dry-run") | is_idle)
+    return {
+        key
+        for some in chunks(sorted(order_ids))
+        for key in tx.connection.execute(query.where(operations.c.id.in_(some))).scalars()
+    }
