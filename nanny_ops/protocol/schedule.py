@@ -78,7 +78,7 @@ class Schedule(ScheduleRequest):
     updated_at: str
     #: What will not work in its next runs; null in lists, and in the answer to a pause, a skip or a run.
     warnings: list[str] | None = None
-    #: Its next run in plain words; null unless it was just added or replaced, or a preview was asked for.
+    #: Its next run in plain words; only in the answer to a request with dry, preview, time or careful.
     preview: list[str] | None = None
     #: The start rule and the length of a window that was added with the schedule; empty and 0 for any other.
     time: str = ""

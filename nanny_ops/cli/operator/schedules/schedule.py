@@ -105,7 +105,7 @@ def add(
         | _without_none(name=name, description=description, offline=offline)
         | {"maintenance": schedule_option.to_maintenance(None, typed)}
     )
-    request |= _when(window, start, length, time_zone)
+    request |= _when(window, start, length, time_zone) | ({"careful": True} if is_careful else {})
     if not (request.get("select") or request.get("all")):
         raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
     if request["maintenance"] is None:

@@ -137,7 +137,7 @@ async def create_schedule(
     body: Definition, person: AsPerson, control: Control, response: Response, dry: Dry = False
 ) -> Schedule:
     """Create a schedule, which runs at once if its window is open; needs the role operator."""
-    request, night, shown, checked = await _check(control, person, "", body)
+    request, night, shown, checked = await _check(control, person, "", body, dry=dry)
     if dry:
         response.status_code = 200
         return replace(shown, id="")
@@ -196,7 +196,7 @@ async def replace_schedule(
     schedule_id: Key, body: Definition, person: AsPerson, control: Control, dry: Dry = False
 ) -> Schedule:
     """Replace the whole definition of a schedule; work that has started keeps the old one. Needs operator."""
-    request, night, shown, checked = await _check(control, person, schedule_id, body)
+    request, night, shown, checked = await _check(control, person, schedule_id, body, dry=dry)
     if dry:
         return shown
     changed = await _write(
@@ -260,7 +260,7 @@ async def run_schedule(
     return await _write(control, lambda tx, now: schedule_service.run_now(tx, person, schedule_id, request, now))
 
 
-async def _check(control: State, person: Person, key: str, body: ScheduleDefinition) -> Checked:
+async def _check(control: State, person: Person, key: str, body: ScheduleDefinition, *, dry: bool) -> Checked:
     """Check a definition outside the writer."""
     settings = control.settings
     policy = options.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
@@ -269,7 +269,7 @@ async def _check(control: State, person: Person, key: str, body: ScheduleDefinit
 
     def check(tx: Tx) -> Checked:
         schedule, revision = schedule_service.draft(tx, person, key, request, control.clock(), night=night)
-        shown = _forecast(tx, schedule, control, preview=True)
+        shown = _forecast(tx, schedule, control, preview=dry or bool(body.time or body.careful))
         doubts = window_service.preview(night, control.clock(), 1).warnings if night else []
         return Checked(request, night, replace(shown, warnings=[*doubts, *(shown.warnings or ())]), revision)
 

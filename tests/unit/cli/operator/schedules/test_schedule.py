@@ -75,7 +75,7 @@ def test_options_win_and_a_window_keeps_the_old_defaults(run: Run, fleet: TestCl
     assert (own["all"], own["reboot"], own["duration_seconds"], own["time_zone"]) == (False, "never", 7200, "UTC")
     assert [probe["kind"] for probe in own["policy"]["probes"]] == ["tcp", "services"]
     run("add b --window a --vmid 110")
-    run("add c --window a --vmid 111 --careful")
+    assert "To patch: files" in run("add c --window a --vmid 111 --careful").stdout
     run("add d tue 02:00 --all --no-careful")
     run("add e wed 02:00 --dry-run")
     found = [(row["policy"]["mode"], row["reboot"], len(row["rings"])) for row in (stored(fleet, n) for n in "bcde")]

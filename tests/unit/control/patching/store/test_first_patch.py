@@ -1,0 +1,19 @@
+"""Whether a guest was ever patched."""
+
+from datetime import datetime
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.patching.store.patch_store import has_patched_guest
+from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.unit.control.batch_site import TEAM
+
+
+def test_only_the_patch_of_a_guest_counts(database: Database, now: datetime) -> None:
+    fleet, found = SimulatedFleet(database, now), []
+    fleet.add_cluster("lab", ["pve1"], {"web1": ""})
+    for fields in ({"policy": {"mode": "dry-run"}}, {"select": {"kinds": ["host"]}}, {}):
+        fleet.start(**fields)
+        fleet.run()
+        found.append(database.read_now(lambda tx: has_patched_guest(tx, [TEAM])))
+    assert found == [False, False, True]
+    assert not database.read_now(lambda tx: has_patched_guest(tx, ["other"]))
