@@ -8,7 +8,11 @@ import pytest
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.maintenance import MaintenanceRequest
+from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.patch_batch import BatchRequest
 from nanny_ops.protocol.reboot import RebootRequest
+from nanny_ops.protocol.rollout import RolloutRequest
 
 
 @dataclass(frozen=True)
@@ -47,7 +51,15 @@ def test_a_key_of_one_team_is_none_of_another() -> None:
 @pytest.mark.parametrize(
     ("record", "body", "released"),
     [
+        (PatchRequest, {"agent_id": "a", "mode": "apply"}, "37d8dfeb7d3a15b4"),
         (RebootRequest, {"agent_id": "a"}, "63c3b538644dce29"),
+        (BatchRequest, {"select": {"all": True}, "order": {"mode": "apply"}}, "3a0ed9b205a6c890"),
+        (
+            RolloutRequest,
+            {"select": {"all": True}, "policy": {"mode": "apply"}, "rings": [{"name": "first"}]},
+            "e3e860ecd9aa0a16",
+        ),
+        (MaintenanceRequest, {"nodes": ["pve1"], "policy": {"mode": "apply"}}, "422a4de138346871"),
     ],
 )
 def test_a_request_has_the_digest_that_the_last_release_stored(record: type, body: dict, released: str) -> None:
@@ -57,6 +69,6 @@ def test_a_request_has_the_digest_that_the_last_release_stored(record: type, bod
 
 
 def test_an_added_field_counts_once_it_is_used() -> None:
-    person, plain = Person("user-1", "a@example.com", "a", False, {}), PatchRequest(agent_id="a")
-    other = PatchRequest(agent_id="a", restart_services=True)
+    person, plain = Person("user-1", "a@example.com", "a", False, {}), PatchRequest(agent_id="a", mode="apply")
+    other = PatchRequest(agent_id="a", mode="apply", restart_services=True)
     assert request_key.read(person, "k", plain).digest != request_key.read(person, "k", other).digest
