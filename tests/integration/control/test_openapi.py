@@ -23,7 +23,7 @@ WATCHED += [f"/api/{noun}/stream" for noun in ("reboots/{reboot_id}", "updates/{
 STREAMS = ["/api/realtime", "/api/proxmox/events/stream", "/api/playbook-runs/{run_id}/stream", *WATCHED]
 STREAMS += ["/api/events/{chat_id}"]
 #: These end the tokens with which the test goes on.
-LEFT_OUT = [*STREAMS, "/api/auth/logout", "/api/agents/{agent_id}/revoke"]
+LEFT_OUT = [*STREAMS, "/api/auth/logout", "/api/agents/{agent_id}/revoke", "/api/join/leave"]
 #: Generated requests per operation. Generating costs more than sending, so that all principals send the same ones.
 FEW = {GenerationMode.POSITIVE: 3, GenerationMode.NEGATIVE: 2}
 MANY = {GenerationMode.POSITIVE: 10, GenerationMode.NEGATIVE: 6}
