@@ -39,7 +39,8 @@ def join(names: Iterable[str]) -> str:
 
 
 def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
-    is_last, size, why = ring is plan.rings[-1], len(ring.targets), ring.targets[0].canary
+    is_last, size = ring is plan.rings[-1], len(ring.targets)
+    why = "" if is_last else ring.targets[0].canary  # nothing follows, so it is no canary
     done = "To patch" if plan.request.policy.mode == "apply" else "To check"
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
     how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
