@@ -16,6 +16,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -23,7 +24,7 @@ import httpx
 
 from nanny_ops.diagnosis.catalogue.entry import entries
 from nanny_ops.errors import MachineError, NannyError
-from nanny_ops.lab import cleanup, demo_maintenance, demo_tour, lxc
+from nanny_ops.lab import cleanup, demo_cve, demo_maintenance, demo_tour, lxc
 from nanny_ops.lab.child_process import Children, nursery, show
 from nanny_ops.lab.demo_guest import prepared_image
 from nanny_ops.lab.fleet import LabPlan, draw_guests
@@ -131,6 +132,12 @@ def _run(home: Path, *, once: bool, port: int) -> None:
         for mode in ("dry-run", "apply"):
             _order(stage, vmid, mode)
         _print(f"Container {vmid} has no updates left; nanny-ops knows every package that changed")
+        if lab.real_vmids():
+            _print(f"A MADE-UP advisory, {demo_cve.CVE}, hits a service that runs in the real containers")
+            demo_cve.show(stage.http, lab, partial(_command, stage))
+            _print("The hole is closed: the fix is installed, and the service was restarted to run it")
+        else:
+            _print("The way from a CVE to its report is left out, since it needs real containers")
         if not once:
             _print("Checking the other containers for updates, for the console")
             demo_tour.prepare_question(stage.http, lab)
@@ -147,9 +154,13 @@ def _run_maintenance(home: Path, *, once: bool, port: int) -> None:
             if not once:
                 _wait_for_interrupt(stage, demo_maintenance.COMMANDS, children, demo_maintenance.TOUR)
             for command in demo_maintenance.COMMANDS:
-                print(f"\n$ {command}", flush=True)
-                if show([str(stage.programs / "nanny-ops"), *command.split()[1:]], stage.operator, 10 * TIMEOUT):
-                    raise MachineError(f"'{command}' did not end well")
+                _command(stage, command.removeprefix("nanny-ops "))
+
+
+def _command(stage: Stage, line: str) -> None:
+    print(f"\n$ nanny-ops {line}", flush=True)
+    if show([str(stage.programs / "nanny-ops"), *line.split()], stage.operator, 10 * TIMEOUT):
+        raise MachineError(f"'nanny-ops {line}' did not end well")
 
 
 def _plan() -> LabPlan:

@@ -63,7 +63,7 @@ def explain_unknown(view: FleetView, tool: str, clause: Clause) -> None:
         clause.unknown.clear()
     for word in list(clause.unknown):
         text = f" {clause.text} ".replace(f" {word} ", " WORD ").strip()
-        if tool in UPDATE_TOOLS and search("{as_software}", text):
+        if tool in {*UPDATE_TOOLS, "cve_exposure"} and search("{as_software}", text):
             clause.add("packages", word)
             clause.unknown.remove(word)
         elif re.fullmatch(r"[a-z][\w.-]*\d", word) or search("{as_machine}", text):

@@ -22,6 +22,7 @@ from nanny_ops.control.assistant.follow_up import FollowUp
 from nanny_ops.control.assistant.intent import REFUSALS, REPLIES, Intent, is_filler, nearest, search
 from nanny_ops.control.assistant.run_state import RunState
 from nanny_ops.control.assistant.tool import join_first
+from nanny_ops.control.assistant.tools.cves import has_advisories
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall, Triage
 from nanny_ops.protocol.investigation import MAX_ISSUE
@@ -121,6 +122,8 @@ class _Planner:
 
     def _plan_clause(self, clause: Clause, intent: Intent) -> None:
         explain_unknown(self._view, intent.tools[-1], clause)
+        if intent.tools == ["cve_exposure"] and not self._can_look_up(clause):
+            intent = replace(intent, tools=["security_updates"])
         arguments = self._earlier.inherited(clause, intent.tools[0]) | clause.arguments
         if intent.tools == ["start_investigation"] and not (NAMES | {"kind"}) & arguments.keys():
             raise ValidationFailed("Which host or guest do you mean?")
@@ -131,10 +134,22 @@ class _Planner:
         outweighed = sum(not search("{period}", word) for word in left_out) >= len(used)
         if left_out and (intent.weak or outweighed or clause.text.split()[0] in left_out):
             return
-        if clause.advisories:
-            shown = "updates of the named software" if "packages" in arguments else "security updates of any package"
-            self.notes.append(f"I cannot look up {join_first(clause.advisories)}, so this covers pending {shown}.")
+        if clause.advisories and intent.tools != ["cve_exposure"]:
+            self.notes.append(self._why_not_looked_up(clause, arguments))
         self.calls += [replace(call, score=0.6) if left_out else call for call in calls if call not in self.calls]
+
+    def _can_look_up(self, clause: Clause) -> bool:
+        """Return whether advisories answer a clause; they know neither the ids of bulletins nor names of software."""
+        is_plain = all(name.startswith("CVE-") for name in clause.advisories)
+        return is_plain and has_advisories(self._view) and bool(clause.advisories or "packages" not in clause.arguments)
+
+    def _why_not_looked_up(self, clause: Clause, arguments: dict[str, Any]) -> str:
+        names = join_first(clause.advisories)
+        if self._can_look_up(clause):
+            return f"This answer is not limited to {names}; ask 'which guests have {clause.advisories[0]}?'"
+        shown = "updates of the named software" if "packages" in arguments else "security updates of any package"
+        advice = "Name its CVE." if has_advisories(self._view) else "An admin enables that with 'nanny-ops cve enable'."
+        return f"I cannot look up {names}, so this covers pending {shown}. {advice}"
 
     def _reply(self, clause: Clause, name: str, request: ChangeRequest) -> str:
         if name == "change":
@@ -159,6 +174,8 @@ class _Planner:
         """Return the arguments that come from the whole message or the thread."""
         if tool == "log_analyzer":
             return {"text": "\n".join(self._state.references.values()) or self._question.partition(": ")[2]}
+        if tool == "cve_exposure":
+            return {"cves": clause.advisories}
         investigation_id = None if "targets" in clause.arguments else self._state.memory.investigation_id
         return dict.fromkeys(("issue", "text"), self._question[:MAX_ISSUE]) | {"investigation_id": investigation_id}
 

@@ -119,6 +119,21 @@ def test_packages_are_held_back_until_that_is_ended(ansible: Ansible, admin: htt
     assert admin.get("/api/package-exceptions", params={"active": True}).json()["total"] == 0
 
 
+def test_cves_are_listed_with_what_is_not_known(ansible: Ansible) -> None:
+    run = ansible.play(
+        [
+            task("urgent", "cve_info", exploited=True, severity="high", package="ssh"),
+            task("one", "cve_info", cve="cve-2099-0001"),
+            task("wrong", "cve_info", cve="soon"),
+        ]
+    )
+    assert (run.changes(), run["urgent"].result["cves"]) == ([], [])
+    assert "There are no advisories" in run["urgent"].result["unknowns"][0]
+    assert [(one["cve"], one["listed"]) for one in run["one"].result["cves"]] == [("CVE-2099-0001", False)]
+    assert {one["state"] for one in run["one"].result["findings"]} <= {"unknown"}
+    assert "not the id of a CVE" in run["wrong"].result["msg"]
+
+
 def test_scripts_are_added_and_signed_once(ansible: Ansible, admin: httpx.Client, tmp_path: Path) -> None:
     key = Ed25519PrivateKey.generate()
     public = base64.b64encode(key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)).decode()

@@ -1,5 +1,6 @@
 """Pending updates, versions of packages, reboots and the end of support."""
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace
@@ -25,12 +26,15 @@ from nanny_ops.control.assistant.tool import (
     tally,
 )
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
-from nanny_ops.control.fleet.store import end_of_life_store
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet.store import end_of_life_store, package_set_store
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package import describe_reason
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.patch_order import Hold
 
 _KERNEL = ("linux-image*", "proxmox-kernel*", "pve-kernel*", "kernel", "kernel-*", "linux", "linux-lts", "linux-virt")
@@ -54,6 +58,7 @@ FAMILIES = {
     "shellshock": ("bash",),
 }
 NO_SCAN = "no current dry run"
+INSTALLED = "/api/packages/installed"
 
 
 class Package(NamedTuple):
@@ -80,12 +85,16 @@ class PackageSearch(Filter):
 
 def expand(view: FleetView, software: Collection[str]) -> set[str]:
     """Return the reported packages that belong to some software."""
-    patterns = [
+    patterns = _patterns(software)
+    return {name for name in view.package_names if any(fnmatchcase(name.lower(), pattern) for pattern in patterns)}
+
+
+def _patterns(software: Collection[str]) -> list[str]:
+    return [
         pattern
         for name in map(str.lower, software)
         for pattern in (name, f"{name}[-0-9.:]*", f"lib{name}", f"lib{name}[-0-9]*", *FAMILIES.get(name, ()))
     ]
-    return {name for name in view.package_names if any(fnmatchcase(name.lower(), pattern) for pattern in patterns)}
 
 
 def packages_of(
@@ -145,17 +154,52 @@ def held_packages(view: FleetView, args: Filter) -> ToolResult:
 
 
 def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
-    """Show the installed versions of packages that a dry run or patch has reported."""
-    found = packages_of(view, args.machines(view), args.packages, pending=False)
+    """Show where packages are installed, and in which versions."""
+    targets, lists = args.machines(view), fleet_installed.of_teams(view.tx, view.person.teams)
+    found = packages_of(view, targets, args.packages, pending=False)
+    sets = {
+        target: lists[place].set_id
+        for target in targets
+        if target in view.upkeep
+        and (place := (view.upkeep[target].kept.scope, view.upkeep[target].kept.target)) in lists
+    }
+    installed = _installed(view, set(sets.values()), args.packages)
+    for target, key in sets.items():
+        reported = {package.name: package for package in found[target]}
+        found[target] = [
+            reported.get(name, Package(name, version, version, None, ""))._replace(installed=version)
+            for name, version in sorted(installed[key])
+        ]
     rows = [target.row(**_package_row(package)) for target, packages in found.items() for package in packages]
-    limits = "A package is known only where it has had an update."
-    if not rows:
-        return insufficient(f"no dry run or patch has reported {join_first(args.packages)}. {limits}", "/api/packages")
+    unknown = [target for target in targets if target not in sets and not found[target]]
+    limits = f" Unknown for {listed(unknown)}: no check has listed the installed packages." if unknown else ""
+    if not (rows or sets):
+        return insufficient(f"no check or patch has reported {join_first(args.packages)}.{limits}", INSTALLED)
     versions = Counter(f"{row['package']} {row['installed']}" for row in rows)
     named = [f"{version} on {count(number, 'target')}" for version, number in versions.most_common()]
-    subjects = refs([target for target, packages in found.items() if packages])
-    summary = f"Installed: {join_first(named)}. {limits}"
-    return ToolResult(summary=summary, rows=rows, subjects=subjects, sources=["/api/packages"])
+    nowhere = f"No package named {join_first(args.packages)} is installed on {listed(sets)}."
+    return ToolResult(
+        summary=(f"Installed: {join_first(named)}." if rows else nowhere) + limits,
+        rows=rows,
+        subjects=refs([target for target, packages in found.items() if packages]),
+        unknown=refs(unknown),
+        sources=[INSTALLED],
+    )
+
+
+def _installed(view: FleetView, sets: Collection[str], software: Collection[str]) -> dict[str, set[tuple[str, str]]]:
+    """Return name and version of the packages of some software in each set; a source package counts too."""
+    found, patterns = defaultdict[str, set[tuple[str, str]]](set), _patterns(software)
+    literals = {max(re.split(r"[*?]|\[.*?\]", pattern), key=len) for pattern in patterns}
+    if sets and "" in literals:
+        raise ValidationFailed("packages: give a name, or a pattern with a part of one.", field="packages")
+    # Each text costs a pass through all sets; one that contains another finds nothing more.
+    for literal in (text for text in literals if not any(other in text for other in literals - {text})):
+        for key, rows in package_set_store.containing(view.tx, sets, literal):
+            for package in map(InstalledPackage.from_row, rows):
+                if any(fnmatchcase(name.lower(), one) for name in (package.name, package.source) for one in patterns):
+                    found[key].add((package.name, package.version))
+    return found
 
 
 def reboot_required(view: FleetView, args: Check) -> ToolResult:

@@ -132,6 +132,7 @@ releases:
   0.3.0:
     changes:
       minor_changes:
+      - cve_info - new module that lists the CVEs of hosts and guests.
       - hold, hold_info, order, order_info - the new names of ``package_exception``,
         ``operation`` and their ``_info`` modules, which still work.
       - operation, rollout - warn if a target was patched without the protection that

@@ -14,6 +14,7 @@ action_groups:
   nanny:
     - agent
     - agent_info
+    - cve_info
     - enrollment_token
     - enrollment_token_info
     - hold
