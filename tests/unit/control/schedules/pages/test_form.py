@@ -43,7 +43,11 @@ def test_the_untouched_form_gives_what_the_short_request_gives(console: TestClie
 
 def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
     preview = send(console, **FORM | {"step": "preview", "except_tags": ""}).text
-    for words in ("Saturday, 2026-02-14, from 02:30 to 06:30 (Europe/Berlin)", "To patch: web1", "Left out: web2."):
+    for words in (
+        "Saturday, 2026-02-14, from 02:30 to 06:30 (Europe/Berlin)",
+        "as the canary: web1",
+        "Left out: web2.",
+    ):
         assert words in preview
     assert ('value="web, db"' in preview, windows(fleet)) == (True, [])
     page = send(console, **FORM)
