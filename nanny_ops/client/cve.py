@@ -8,6 +8,7 @@ from typing import IO, TYPE_CHECKING, Any
 from nanny_ops.client.call import Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.client.response import decode_list
+from nanny_ops.errors import Unavailable
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import cve as wire_cve
@@ -66,7 +67,10 @@ class CveCalls(Calls):
     def cve_report_file(self, form: str, **filters: str) -> bytes:
         """Return the same as ``html``, ``csv`` or ``json``."""
         query = {**filters, "format": form}
-        return self._send("GET", "/api/cve-report", query=query, repeatable=True, timeout=MATCHING).content
+        answer = self._send("GET", "/api/cve-report", query=query, repeatable=True, timeout=MATCHING)
+        if "cve-report-" not in answer.headers.get("content-disposition", ""):
+            raise Unavailable(f"{answer.url} did not answer with a report; is this the control plane's address?")
+        return answer.content
 
     def accept_cve(self, request: Mapping[str, Any]) -> wire_cve.CveAcceptance:
         """Accept a risk; fields as in CveAcceptanceRequest. Raises ValidationFailed, Forbidden, NotFound."""

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 from dataclasses import replace
+from operator import itemgetter
 
 import httpx
 
@@ -49,6 +50,9 @@ def show(http: httpx.Client, lab: Lab, command: Callable[[str], None]) -> None:
         command(line)
     _import(http, "kev", feeds["kev"])  # returns after a matching, which would otherwise follow within a minute
     records = http.get("/api/cve-report", params={"cve": CVE}).raise_for_status().json()["records"]
+    for record in filter(itemgetter("order_id"), records):
+        order = http.get(f"/api/patches/{record['order_id']}").raise_for_status().json()
+        print(f"     {record['name']}: restarted {', '.join(order['report']['restarted']) or 'nothing'}", flush=True)
     command("cve report")
     if [record["status"] for record in records] != ["fixed"] * len(lab.real_vmids()):
         raise MachineError(f"{CVE} was not closed in each real container: {records}")

@@ -53,6 +53,7 @@ def test_the_demo_shows_a_dry_run_and_an_apply_in_a_real_container(tmp_path: Pat
     assert "real containers 101" in done.stdout
     assert done.stderr.count("completed ok") == 2  # progress goes to stderr, results to stdout
     assert "nanny-demo-tls" in done.stdout
+    assert done.stdout.count(": restarted demo-server") == 2
     assert len(re.findall(r"CVE-2099-0001 +\S+ +demo-server +fixed .* patch-", done.stdout)) == 2
     assert_nothing_left(tmp_path)
 

@@ -1,6 +1,6 @@
 """The CVE report as files: one printable page that loads nothing, and CSV."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import fields
 from functools import cache
 from pathlib import Path
@@ -59,7 +59,7 @@ def as_csv(report: CveReport) -> bytes:
     return csv_table.write(COLUMNS, ([row.get(name) for name in COLUMNS] for row in _rows(report)))
 
 
-def _rows(report: CveReport) -> Iterator[dict[str, object]]:
+def _rows(report: CveReport) -> Iterator[Mapping[str, object]]:
     yield from map(vars, report.records)
     for gap in report.gaps:
         if gap.coverage != "covered":

@@ -70,7 +70,7 @@ def build(
     records = sorted((_record(hole, context) for hole in holes), key=_urgency)
     gaps = list(_gaps(tx, targets, teams, now))
     counts = Counter(record.status for record in records)
-    named = [one.name for one in (*targets, *records)[:1] if target_id]
+    named = [targets[0].name if targets else records[0].name] if target_id else []
     newest, _ = audit_store.page(tx, audit_store.Filter(person.teams), 1, 0)
     summary = CveReportSummary(
         since=stamp(period.since),

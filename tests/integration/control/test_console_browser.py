@@ -32,6 +32,7 @@ WITHOUT_TEXTS = {
         for name in (
             "account",
             "batches",
+            "cve-report",
             "cves",
             "join",
             "new-schedule",

@@ -29,7 +29,7 @@ Host = Annotated[str, typer.Option("--host", help="Only on this agent's host, no
 LISTED_STATES = [state for state in STATE_WORDS if not state.startswith(("not_covered", "not_affected"))]
 
 
-def _states(counts: Mapping[str, int]) -> str:
+def _states(counts: Mapping[Any, int]) -> str:
     return "; ".join(f"{STATE_WORDS.get(state, state)}: {count}" for state, count in counts.items())
 
 

@@ -1,6 +1,7 @@
 """The CVE report, and metrics of CVEs."""
 
 import asyncio
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Annotated, Any
 
@@ -25,6 +26,11 @@ REPORT: dict[int | str, dict[str, Any]] = {
 METRICS: dict[int | str, dict[str, Any]] = {
     200: {"content": {"text/plain": _TEXT}, "description": "The text format of Prometheus"}
 }
+WRITERS: dict[Format, Callable[[CveReport], bytes]] = {
+    "json": msgspec.json.encode,
+    "html": cve_file.as_html,
+    "csv": cve_file.as_csv,
+}
 #: The page has its styles inside, so that it can be saved and mailed; it loads and runs nothing.
 POLICY = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
 
@@ -47,11 +53,10 @@ Form = Annotated[Format, Query(alias="format", description="The printable page a
 async def get_cve_report(person: AsPerson, control: Control, wanted: Wanted, form: Form = "json") -> Response:
     """Report the holes of a period: when each was seen, due, installed and effective, and what is not known."""
     report = await read(person, control, wanted)
-    write = {"json": msgspec.json.encode, "html": cve_file.as_html, "csv": cve_file.as_csv}[form]
     disposition = f'attachment; filename="{cve_file.name_of(report.summary)}.{form}"'
     headers = {"Content-Disposition": disposition, "Content-Security-Policy": POLICY}
     kind = "application/json" if form == "json" else f"text/{form}"
-    return Response(await asyncio.to_thread(write, report), media_type=kind, headers=headers)
+    return Response(await asyncio.to_thread(WRITERS[form], report), media_type=kind, headers=headers)
 
 
 @router.get("/cve-metrics", response_class=Response, responses=METRICS)

@@ -3,14 +3,13 @@
 import csv
 import io
 from datetime import UTC, datetime, timedelta
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from nanny_ops.control.advisories import attention, metrics
 from nanny_ops.control.notifications import cve_report as cve_message
-from nanny_ops.control.notifications import outbox, smtp
+from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.reports import cve_file, cve_report, period
 from nanny_ops.control.settings import Settings
@@ -137,13 +136,7 @@ def test_a_report_is_sent_once_for_each_period_with_its_files(exposed: CveSite) 
     assert tick()[2:] == ["2026-12-21 to 2026-12-27", "2026-12-01 to 2026-12-31"]
     last = queued(exposed)[-1]
     assert (last["severity"], last["data"]["counts"]) == ("failure", {"overdue": 2})
-    sender = ("", "ops@example.com")
-    account = SimpleNamespace(from_addr=sender, targets=[sender], cc=[], reply_to=[], headers={})
-    files = {
-        part.get_filename(): part.get_content() for part in smtp._mail(account, last, html=True).iter_attachments()
-    }
-    assert files == last["files"]
-    assert [(name[-4:], A in text) for name, text in files.items()] == [("html", True), (".csv", True)]
+    assert [(name[-4:], A in text) for name, text in last["files"].items()] == [("html", True), (".csv", True)]
 
 
 def test_a_new_exploited_hole_is_a_failure(exposed: CveSite) -> None:

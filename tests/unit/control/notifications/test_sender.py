@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.control.notifications import message, sender
 from nanny_ops.errors import ServiceFailed
-from tests.fakes.receiver import serve_hook
+from tests.fakes.receiver import serve_hook, serve_mail
 
 pytestmark = pytest.mark.process
 
@@ -39,3 +39,12 @@ async def test_a_chat_gets_text_that_mentions_nobody(now: datetime) -> None:
         endpoint = sender.Endpoint("apprise", "", f"{hook.url.replace('http', 'mmost')}/{'a1' * 13}")
         await sender.send(endpoint, replace(message.sample("x", now), title="@all", body="@channel"), now)
     assert hook.posts[0].json()["text"].splitlines() == ["```", "[nanny-ops] @all", "@channel", "```"]
+
+
+async def test_a_mail_has_its_files_attached(now: datetime) -> None:
+    files = {"report.html": "<p>ä</p>", "report.csv": "\ufeffcve,name\r\n"}
+    with serve_mail() as mailbox:
+        made = replace(message.sample("audit", now), html="<p>summary</p>", files=files)
+        await sender.send(sender.Endpoint("apprise", "", mailbox.url), made, now)
+    (mail,) = mailbox.mails
+    assert {part.get_filename(): part.get_content() for part in mail.iter_attachments()} == files
