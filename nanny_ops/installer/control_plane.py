@@ -189,9 +189,9 @@ class ControlPlane:
 
     def _configure(self, changes: dict[str, str | int]) -> None:
         if "public_url" in changes:
-            # Agents may still use the former names; the command line on this host uses the loopback address.
+            # Agents may still use the former names.
             former = self._certificate()["names"] if self.host.succeeds("test", "-e", f"{TLS}/cert.pem") else []
-            names = [urlsplit(str(changes["public_url"])).hostname, *former, _loopback(changes["host"])]
+            names = [urlsplit(str(changes["public_url"])).hostname, *former]
             self.host.must(PROGRAM, "certificate", "make", *(f"--name={name}" for name in dict.fromkeys(names)))
         if changes:
             self.host.rewrite(settings_file.PATH, settings_file.changed(self.host.read(settings_file.PATH), changes))
@@ -221,10 +221,9 @@ class ControlPlane:
         self.host.must(ADMIN, "user", "add", "--role=admin", *account, stdin=typed)
         # A session of root's with another control plane stays.
         if settings and not self.host.succeeds("test", "-e", "/root/.config/nanny-ops/login.json"):
-            local = _loopback(settings.get("host"))
-            url = f"--url=https://{f'[{local}]' if ':' in local else local}:{settings.get('port', PORT)}"
-            if self.host.run(PROGRAM, "login", url, f"--ca-file={TLS}/ca.pem", *account, stdin=typed).exit_code != 0:
-                terminal.say("Warning: the command line is not signed in; run 'nanny-ops login'.")
+            login = (PROGRAM, "login", f"--url={settings.get('public_url')}", f"--ca-file={TLS}/ca.pem", *account)
+            if (done := self.host.run(*login, stdin=typed)).exit_code != 0:
+                terminal.say(f"Warning: the command line is not signed in; run 'nanny-ops login'.\n{last_words(done)}")
         return wanted.email, "" if wanted.password else password
 
 
@@ -239,10 +238,6 @@ def show(installed: Installed, terminal: Terminal, commands: str) -> None:
     terminal.table(rows | {"Commands": f"{commands} --help"})
     if installed.fingerprint:
         terminal.say("Your browser does not know the certificate's issuer; compare the SHA-256 when it warns.")
-
-
-def _loopback(listens_on: object) -> str:
-    return "::1" if listens_on == "::" else "127.0.0.1"
 
 
 def _numbers(version: str) -> list[int]:

@@ -92,7 +92,7 @@ def _with_level(wanted: Options, terminal: Terminal) -> Options:
 
 
 def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
-    joins = f"{', '.join(node.names)}: the agent, a policy to {LEVELS.get(wanted.allow)}, and two API tokens"
+    joins = f"{', '.join(node.names)}: the agent, two API tokens, and the policy '{wanted.allow}'"
     downloads = "downloaded from the internet every 6 hours (--no-advisories: never)"
     return {
         "Container": f"{planned.vmid} on {node.name}, unprivileged, up to {MEMORY} MiB, starts with the node",

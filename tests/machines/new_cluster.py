@@ -35,9 +35,10 @@ TEMPLATES = (
     *(f"debian-{name}_arm64.tar.zst" for name in ("12-standard_12.12-1", "13-standard_13.6-1")),
     "ubuntu-24.04-standard_24.04-2_amd64.tar.zst",
 )
-#: A service of a guest without systemd, and an update after which it is gone.
+#: A service of a guest without systemd, and an update after which it is gone. The update has the version
+#: that the other guests get, since a night installs only what its canary has tested.
 SERVICE = "perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(LocalPort => 5432, Listen => 1); sleep' &\n"
-BREAKS = Deb("nanny-demo-lib", "2.6-1", scripts={"postinst": "#!/bin/sh\nkill $(cat /var/service.pid)\n"})
+BREAKS = Deb("nanny-demo-lib", "2.5-1", scripts={"postinst": "#!/bin/sh\nkill $(cat /var/service.pid)\n"})
 
 
 def lend_curl(folder: Path) -> Path:
@@ -118,9 +119,9 @@ def mail_server(address: str) -> Iterator[tuple[Mailbox, str]]:
     """Accept mail on port 587 of an address, only after STARTTLS; yield it with a script that makes a host trust it."""
     authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert(MAIL_SERVER).configure_cert(context)
-    mailbox = Mailbox("")
-    tls = {"tls_context": context, "require_starttls": True}
-    controller = Controller(mailbox, hostname=address, port=587, server_hostname=MAIL_SERVER, ready_timeout=60, **tls)
+    mailbox = Mailbox("", 587)
+    tls = {"server_hostname": MAIL_SERVER, "tls_context": context, "require_starttls": True}
+    controller = Controller(mailbox, hostname=address, port=mailbox.port, ready_timeout=60, **tls)
     pem = authority.cert_pem.bytes().decode()
     controller.start()
     try:

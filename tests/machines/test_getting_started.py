@@ -11,7 +11,8 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+from email.message import EmailMessage
 from pathlib import Path
 from typing import Any
 
@@ -99,13 +100,11 @@ def unpack(terminal: Terminal) -> None:
 @pytest.fixture(scope="module", params=SUITES)
 def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, dist: Path) -> Iterator[Site]:
     suite, (release, nodes), cache = request.param, CLUSTERS[request.param], cache_dir(dict(os.environ))
-    from_clone, template = nodes > 1, machine_image(cache, suite)
+    from_clone, template = nodes > 1, prepared_image(cache, base=machine_image(cache, suite))
     binds = {str(new_cluster.lend_curl(tmp_path_factory.mktemp("curl"))): new_cluster.CURL, str(dist): FILES}
     wheels = {str(path): f"/srv/{path.name}" for path in new_cluster.wheels_to_build()} if from_clone else {}
-    # With this template the container has updates itself.
-    binds |= wheels | {str(prepared_image(cache, base=template) if from_clone else template): TEMPLATE}
-    binds |= {str(ROOT): CLONE} if from_clone else {}
-    machines = [MachinePlan(f"pve{number + 1}", image=suite, lab=True, binds=binds) for number in range(nodes)]
+    binds |= {str(template): TEMPLATE} | wheels | ({str(ROOT): CLONE} if from_clone else {})
+    machines = [MachinePlan(f"pve{number + 1}", suite, updates=True, lab=True, binds=binds) for number in range(nodes)]
     plan = TestbedPlan(machines, control_plane=False, proxmox=release, containers=2)
     with ExitStack() as stack:
         testbed = stack.enter_context(Testbed(plan, tmp_path_factory.mktemp("testbed"), cache))
@@ -126,6 +125,7 @@ def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
         site.inside("sh", "-c", trust)
         site.printed += [site.terminal.type(command) for command in README[1:]]
         yield site
+        (testbed.home / "transcript").write_text(site.terminal.transcript)
 
 
 def assert_shown(command: Command, printed: str) -> None:
@@ -159,9 +159,8 @@ def test_the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on
 
 
 def test_the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: Site) -> None:
-    url, password, digest = (
-        re.findall(rf"{name} +(\S+)", site.printed[0])[-1] for name in ("Console", "Password", "SHA-256")
-    )
+    names = ("Console", "Password", "Certificate +SHA-256")
+    url, password, digest = (re.findall(rf"{name} +(\S+)", site.printed[0])[-1] for name in names)
     login = [
         "nanny-ops",
         "login",
@@ -179,28 +178,27 @@ def test_the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: 
 
 
 def test_the_night_patches_one_guest_rolls_one_back_and_mails_its_report(site: Site) -> None:
-    site.inside("nanny-ops", "schedule", "change", "weekly", *soon())
+    soon = datetime.now(UTC) + timedelta(minutes=1)
+    site.inside("nanny-ops", "schedule", "change", "weekly", f"--time={soon:%H:%M}", "--time-zone=UTC")
     ends = time.monotonic() + NIGHT
-    while not (reports := [mail for mail in site.mailbox.mails if "patched" in mail["Subject"]]):
+    while not (reports := [mail for mail in site.mailbox.mails if "/console/reports/" in text_of(mail)]):
         assert time.monotonic() < ends, (site.ask("order", "list"), [mail["Subject"] for mail in site.mailbox.mails])
         time.sleep(1)
     (report,) = reports
-    kept = ROOT / f".cache/report-{len(site.testbed.machines)}.eml"
+    kept = site.testbed.home / "report.eml"
     kept.write_bytes(report.as_bytes())
     version = ("dpkg-query", "--show", "--showformat=${Version}", "nanny-demo-web")
     assert (site.inside(*version, vmid=GOOD), site.inside(*version, vmid=BAD)) == ("1.1-1", "1.0-1")
-    if len(site.testbed.machines) > 1:
-        assert site.inside(*version) == "1.1-1", "the control plane's own container is patched too"
+    assert site.inside(*version) == "1.1-1", "the control plane's own container is patched too"
     assert (report["To"], "1 rolled back" in report["Subject"]) == (EMAIL, True)
     for kind in ("plain", "html"):
-        text = report.get_body((kind,)).get_content()
-        assert 0 <= text.find("102 db1") < text.find("101 web1"), f"what needs a person comes first: {kept}"
+        text = text_of(report, kind)
+        assert 0 <= text.find("db1 (container 102") < text.find("web1 (container 101"), f"what needs a person comes first: {kept}"
         assert "nanny-demo-tls" in text
 
 
-def soon() -> list[str]:
-    """Return the options that move a schedule's night to this minute."""
-    return ["--time", datetime.now(UTC).strftime("%H:%M"), "--time-zone", "UTC"]
+def text_of(mail: EmailMessage, kind: str = "plain") -> str:
+    return mail.get_body((kind,)).get_content()
 
 
 def test_the_same_command_upgrades_after_a_backup(site: Site) -> None:
@@ -219,13 +217,15 @@ def test_the_same_command_upgrades_after_a_backup(site: Site) -> None:
 def test_the_forecast_follows_the_token_for_jobs(site: Site) -> None:
     """A schedule warns while the helper has no token, or one that may not make snapshots."""
     site.node.must("rm", JOB_TOKEN)
+    site.node.must("systemctl", "stop", "nanny-agent-helper")
+    site.node.must("systemctl", "restart", "nanny-agent")  # it would notice the loss only within an hour
     await_warning(site, "no API token for jobs")
     site.node.must("cp", TOKEN, JOB_TOKEN)
+    site.node.must("systemctl", "stop", "nanny-agent-helper")
     await_warning(site, "lacks VM.Snapshot")
 
 
 def await_warning(site: Site, warning: str) -> None:
-    site.node.must("systemctl", "stop", "nanny-agent-helper")
     change = f"pct exec {CONTAINER} -- nanny-ops schedule change weekly --reboot always"
     ends = time.monotonic() + REPORT  # on a busy machine the agent answers later than a request waits
     while warning not in " ".join((said := site.terminal.type(change)).split()):
