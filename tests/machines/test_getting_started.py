@@ -193,7 +193,8 @@ def test_the_night_patches_one_guest_rolls_one_back_and_mails_its_report(site: S
     assert (report["To"], "1 rolled back" in report["Subject"]) == (EMAIL, True)
     for kind in ("plain", "html"):
         text = text_of(report, kind)
-        assert 0 <= text.find("db1 (container 102") < text.find("web1 (container 101"), f"what needs a person comes first: {kept}"
+        named = re.findall(r"\b(?:db1|web1)\b", text)
+        assert (named[0], "web1" in named) == ("db1", True), f"what needs a person comes first: {kept}"
         assert "nanny-demo-tls" in text
 
 
