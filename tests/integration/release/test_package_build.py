@@ -19,7 +19,7 @@ ROOTS = ("./opt/nanny-agent/", "./etc/nanny-ops/", "./usr/lib/s", "./usr/lib/tmp
 
 
 def built(folder: Path) -> Path:
-    """Build it hardly compressed; the test of docs/getting-started.md builds and installs it at the default level."""
+    """Build it hardly compressed; an installation from a clone, in tests/machines, has the default level."""
     return build("9.0.0rc1", EPOCH, folder, architecture(), compression=0)
 
 
