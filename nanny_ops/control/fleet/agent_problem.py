@@ -13,12 +13,13 @@ from nanny_ops.protocol.feature import JOIN
 
 #: What is unknown without a privilege of the agent's token.
 UNKNOWN = {
-    "Sys.Modify": "the updates that Proxmox VE lists",
     "Datastore.AllocateSpace": "the last backups of guests",
     "VM.Backup": "the last backups of guests",
     "VM.Monitor": "the systems and addresses of virtual machines",
     "VM.GuestAgent.Audit": "the systems and addresses of virtual machines",
 }
+#: It only shows Proxmox VE's own list of updates, which each check replaces, and it allows changing a node's network.
+NOT_NEEDED = "Sys.Modify"
 #: What jobs cannot do without any of these privileges.
 IMPOSSIBLE = {
     ("VM.Snapshot",): "make snapshots",
@@ -54,7 +55,7 @@ def _problems(
         return
     if agent.cluster_pk and _allows_patches(policy):
         yield from (AgentProblem(text=text, command=mend) for text in _of_job_token(policy.get("job_token") or {}))
-    for names in sorted(missing):
+    for names in sorted(set(missing) - {NOT_NEEDED}):
         unknown = UNKNOWN.get(names.partition("|")[0])
         text = f"Its API token lacks {names.replace('|', ' or ')}, so {unknown or 'parts of the cluster'} are unknown."
         yield AgentProblem(text=text, command=mend, minor=unknown is not None)

@@ -24,12 +24,11 @@ COMMENT = "nanny-ops; 'nanny-agent leave' removes it"
 
 @dataclass(frozen=True)
 class Role:
-    """A role with its privileges in Proxmox VE 9, the user who has it on a path, and what for."""
+    """A role with its privileges in Proxmox VE 9, the user who has it, and what for."""
 
     name: str
     privileges: tuple[str, ...]
     user: str
-    path: str
     purpose: str
 
 
@@ -38,16 +37,12 @@ ROLES = (
         "NannyOpsDetails",
         ("Datastore.AllocateSpace", "VM.Backup", "VM.GuestAgent.Audit"),
         READER,
-        "/",
         "to list backups and read guest agents",
     ),
-    # On / this privilege would also allow changing roles.
-    Role("NannyOpsUpdates", ("Sys.Modify",), READER, "/nodes", "to list the updates of nodes"),
     Role(
         "NannyOpsJob",
         ("Datastore.AllocateSpace", "VM.Backup", "VM.GuestAgent.Unrestricted", "VM.PowerMgmt", "VM.Snapshot"),
         WORKER,
-        "/",
         "for the jobs that the policy allows",
     ),
 )
@@ -103,13 +98,10 @@ def plan_users(present: Present, release: str, *, details: bool) -> Iterator[Ste
         elif not int(found.get("enable", 1)) or int(found.get("expire") or 0):
             text = f"Enable the user {user}, without an expiry"
             yield _pveum(text, "user", "modify", user, "--enable", "1", "--expire", "0")
-        own = [role for role in roles if role.user == user]
-        for path in sorted({"/", *(role.path for role in own)}):
-            # Roles on a path replace those that it inherits, so each grant repeats PVEAuditor.
-            names = [ROLE, *(role.name for role in own if role.path == path)]
-            if any((path, user, name) not in present.grants for name in names):
-                text = f"Give {user} {' and '.join(names)} on {path}"
-                yield _pveum(text, "acl", "modify", path, "--users", user, "--roles", ",".join(names))
+        names = [ROLE, *(role.name for role in roles if role.user == user)]
+        if any(("/", user, name) not in present.grants for name in names):
+            text = f"Give {user} {' and '.join(names)} on /"
+            yield _pveum(text, "acl", "modify", "/", "--users", user, "--roles", ",".join(names))
 
 
 def plan_token(present: Present, user: str, node: str, file: Path, is_refused: Callable[[str], bool]) -> Iterator[Step]:

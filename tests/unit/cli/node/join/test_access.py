@@ -39,8 +39,7 @@ def test_they_are_made_once_and_removed_again(lab: Lab, tmp_path: Path) -> None:
     assert plan(found.release, tmp_path) == []
     reader, worker = (f"{user}!node-pve1" for user in (READER, WORKER))
     assert (tmp_path / WORKER).read_text() == f"{worker}={lab.access.tokens[worker].secret}\n"
-    assert {"Sys.Audit", "Sys.Modify"} <= lab.access.privileges(reader, "/nodes/pve2")
-    assert "Sys.Modify" not in lab.access.privileges(reader, "/access")
+    assert {"Sys.Audit", "Sys.Modify"} & set(lab.access.privileges(reader, "/nodes/pve2")) == {"Sys.Audit"}
     assert lab.access.privileges(worker, "/vms/101") - lab.access.privileges(reader, "/vms/101") == {
         *("VM.Snapshot", "VM.PowerMgmt", "VM.GuestAgent.Unrestricted")
     }
