@@ -115,7 +115,8 @@ report_state() { # true if services may be restarted
 
 # The end of a run in which apt-get did not fail: the last notes, the list, and the exit code.
 finish() { # file with the list
-    report_state true
+    # With packages that are half installed, a service may not start again.
+    if [ -z "$quarantine" ]; then report_state true; else report_state false; fi
     if [ -n "$quarantine" ]; then
         note ended how quarantined
         echo "$self: $quarantine" >&2

@@ -10,7 +10,9 @@
 protected='dbus* systemd-logind elogind user@* getty* *-getty* emergency rescue rc-local cron-* apt-daily* unattended-upgrades
     dnf-automatic* packagekit gdm* kdm nodm sddm wdm xdm lightdm slim lxdm greetd xrdp* mythtv-backend
     network* NetworkManager* ModemManager wpa_supplicant* ifup* openvswitch* ovs* bluetooth* bird* quagga* frr* keepalived
-    openvpn* tinc* *swan* ipsec wg-quick* tailscaled zerotier*
+    systemd-networkd dhcpcd* dhclient* connman iwd ppp* firewalld proxmox-firewall
+    openvpn* tinc* *swan* ipsec wg-quick* tailscaled zerotier* netbird nebula* ocserv
+    nfs-* tgt linstor* rclone* mergerfs* sshfs* virtiofsd* systemd-nspawn@* rke2* k0s* nomad
     docker* containerd podman* crio kubelet k3s* lxc* lxd* incus* libvirt* virt*d xendomains qemu-guest-agent qemu-ga
     iscsid open-iscsi multipathd zfs-fuse glusterd drbd* ceph* corosync* pacemaker sbd watchdog*
     pve-cluster pve-ha-* pve-guests pve-container* pve-lxc-syscalld qmeventd proxmox-backup* nanny-agent* nanny-ops*'
@@ -67,6 +69,28 @@ unit_property() { # unit, property
     systemctl show -p "$2" -- "$1" 2>/dev/null </dev/null | sed 's/^[^=]*=//'
 }
 
+# Print the running services that systemd restarts together with a unit, since they require it or are part of it.
+taken_along() { # unit
+    along=" $1 " next=$1
+    while [ -n "$next" ]; do
+        # shellcheck disable=SC2086 # names of units hold no blanks
+        users=$(systemctl show -p RequiredBy -p BoundBy -p ConsistsOf -- $next 2>/dev/null </dev/null | sed 's/^[^=]*=//')
+        next=''
+        for user in $users; do
+            case $along in *" $user "*) continue ;; esac
+            case $user in *.service) ;; *) continue ;; esac
+            along="$along$user "
+            [ "$(unit_property "$user" ActiveState)" = active ] || continue
+            next="$next $user"
+            printf '%s\n' "$user"
+        done
+    done
+}
+any_among() { # names, patterns
+    for user in $1; do service_among "$user" "$2" && return; done
+    return 1
+}
+
 # Print why a service is not restarted, or nothing.
 why_not_restarted() { # name, kind
     if service_among "$1" "$restart_except"; then
@@ -77,6 +101,10 @@ why_not_restarted() { # name, kind
         if [ "$2" != unit ] || [ "$(unit_property "$1" Transient)" = yes ]; then
             echo no_service
         elif [ "$(unit_property "$1" Type)" = oneshot ] || [ "$(unit_property "$1" RefuseManualStop)" = yes ]; then
+            echo protected
+        elif users=$(taken_along "$1") && any_among "$users" "$restart_except"; then
+            echo excepted
+        elif any_among "$users" "$protected"; then
             echo protected
         fi
     else

@@ -22,17 +22,19 @@ library=/usr/lib/libshared.so.1
 dpkg -i /root/shared.deb
 cd /etc/systemd/system
 cp -L /usr/lib/*/libz.so.1 $library
-for name in web picky mine corosync once; do
+for name in web picky mine corosync once base db dhcpcd; do
     printf '[Service]\nEnvironment=LD_PRELOAD=%s\nExecStart=/bin/sleep 999\n' $library >$name.service
 done
 echo 'ExecStartPre=/usr/bin/test ! -e /run/replaced' >>picky.service
 echo 'Type=oneshot' >>once.service
+printf '[Unit]\nRequires=base.service\n' >>corosync.service
+printf '[Unit]\nBindsTo=db.service\n' >>mine.service
 systemctl daemon-reload
-systemctl start web picky mine corosync
+systemctl start web picky mine corosync dhcpcd
 systemctl start --no-block once
 systemd-run --unit=100 --scope --slice=qemu env LD_PRELOAD=$library sleep 999 >/dev/null 2>&1 &
 systemd-run --unit=login --scope env LD_PRELOAD=$library sleep 999 >/dev/null 2>&1 &
-until [ "$(grep -l libshared /proc/[0-9]*/maps 2>/dev/null | wc -l)" -ge 7 ]; do sleep 0.1; done
+until [ "$(grep -l libshared /proc/[0-9]*/maps 2>/dev/null | wc -l)" -ge 10 ]; do sleep 0.1; done
 cp $library $library.new; mv $library.new $library; touch /run/replaced
 """
 
@@ -53,9 +55,13 @@ def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) ->
         assert machine.must("sh", "-c", started).split() == before
         done = machine.run(["sh", "/root/apt.sh", *options])
         after = machine.must("sh", "-c", started).split()
+        machine.must("dpkg", "--unpack", "/root/shared.deb")  # replaces the library again, and stays unconfigured
+        assert machine.run(["sh", "/root/apt.sh", *options]).exit_code == 6
+        assert machine.must("sh", "-c", started).split() == after
 
     left = {"corosync.service": "protected", "once.service": "protected", "qemu:100": "protected"}
-    left |= {"mine.service": "excepted", "sleep": "no_service"}
+    left |= {"mine.service": "excepted", "sleep": "no_service", "dhcpcd.service": "protected"}
+    left |= {"base.service": "protected", "db.service": "excepted"}  # their restart would take corosync and mine along
     assert {item.name: item.why for item in foreseen.stale} == left | {"web.service": "", "picky.service": ""}
     assert {package for item in foreseen.stale for package in item.packages} == {"nanny-demo-shared"}
     notes = read(done.stdout)
