@@ -18,6 +18,8 @@ OnFailure = Literal["must-succeed", "ignore", "always"]
 HoldScope = Literal["fleet", "group", "host", "guest"]
 #: What happens to an update that no canary got: it is left, the target changes nothing and fails, or it is installed.
 UntestedRule = Literal["skip", "halt", "install"]
+#: Linux takes at most 128 KiB in one argument, so the option of a longer list is repeated.
+ENTRIES_PER_ARGUMENT = 500
 Word = Annotated[str, MaxLen(255)]
 Argument = Annotated[str, MaxLen(4096)]
 Arguments = Annotated[list[Argument], MaxLen(64)]
@@ -74,7 +76,11 @@ class VersionLimit:
 
     def argv(self) -> list[str]:
         """Return the options for a script."""
-        lists = [f"--versions={','.join(self.versions)}", f"--untested={','.join(self.untested)}"]
+        lists = [
+            f"--{option}={','.join(entries[start : start + ENTRIES_PER_ARGUMENT])}"
+            for option, entries in (("versions", self.versions), ("untested", self.untested))
+            for start in range(0, len(entries) or 1, ENTRIES_PER_ARGUMENT)
+        ]
         return [*lists, f"--if-gone={self.if_gone}", f"--if-untested={self.if_untested}"]
 
 

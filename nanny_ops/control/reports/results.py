@@ -190,6 +190,10 @@ def _notes(details: Mapping[str, Any], *, rebooted: bool) -> list[str]:
         notes.append(f"Installed though no canary had that version: {first_of(report.untested, NAMED)}.")
     if gone := [package.name for package in report.left if package.why == "tested_gone"]:
         notes.append(f"Left, since the tested version has gone: {first_of(gone, NAMED)}.")
+    if kept := [package.name for package in report.left if package.why in {"untested", "newer_than_tested"}]:
+        notes.append(f"Left, since no canary had that version: {first_of(kept, NAMED)}.")
+    if young := [package.name for package in report.left if package.why == "too_new"]:
+        notes.append(f"Left until the minimum age is reached: {first_of(young, NAMED)}.")
     if files := details.get("conffiles"):
         notes.append(f"{counted(len(files), 'new configuration file')} to merge: {first_of(files, NAMED)}.")
     return notes

@@ -12,8 +12,10 @@ from nanny_ops.control.reports import results
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts.store import tested_store
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.helper.authorizer import MAX_WORD
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
+from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, StaleService, System
 from nanny_ops.protocol.rollout import RolloutPlan
 from tests.fakes import simulated_fleet
@@ -209,14 +211,27 @@ def test_an_approval_covers_these_terms(site: Site) -> None:
     )
 
 
+def test_thousands_of_versions_fit_the_arguments_of_a_process() -> None:
+    versions = [f"libreoffice-l10n-{number}=4:25.2.3-2+deb13u{number}" for number in range(4000)]
+    argv = VersionLimit(versions=versions).argv()
+    assert max(map(len, argv)) <= MAX_WORD
+    given = [word.removeprefix("--versions=") for word in argv if word.startswith("--versions=")]
+    assert (",".join(given).split(","), VersionLimit().argv()[:2]) == (versions, ["--versions=", "--untested="])
+
+
 def test_the_morning_report_names_what_was_untested_or_not_restarted() -> None:
     report = PatchReport(
         stale=[StaleService(name="docker.service", why="protected")],
         untested=["sql"],
-        left=[RemainingPackage(name="tls", why="tested_gone")],
+        left=[
+            RemainingPackage(name=name, why=why)
+            for name, why in {"tls": "tested_gone", "a": "untested", "b": "newer_than_tested", "c": "too_new"}.items()
+        ],
     )
     assert results._notes(asdict(report), rebooted=False) == [
         "Still running old code: docker.service (never restarted by an order).",
         "Installed though no canary had that version: sql.",
         "Left, since the tested version has gone: tls.",
+        "Left, since no canary had that version: a, b.",
+        "Left until the minimum age is reached: c.",
     ]
