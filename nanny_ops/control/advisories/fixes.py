@@ -1,5 +1,6 @@
 """For patching: the packages that close the holes of a target, computed from its packages as they are stored now."""
 
+from datetime import datetime
 from typing import NamedTuple
 
 from nanny_ops.control.advisories import matching, target
@@ -33,6 +34,22 @@ def of_target(tx: Tx, place: tuple[str, str]) -> list[Fix] | None:
         if one.state in {"fix_available", "needs_subscription"}
         for name in one.binaries
     ]
+
+
+def doubt(tx: Tx, place: tuple[str, str], cve: str, now: datetime) -> str:
+    """Return why a target that has no fix to install may still have a CVE, as the state on its page says it."""
+    knowledge, installed = matching.knowledge_of(tx), target.installed_on(patch_status_store.find(tx, *place))
+    coverage, why = target.coverage_of(tx, installed, now)
+    if installed is None or (match := knowledge.match(tx, installed)) is None:
+        return f"It is unknown whether it is exposed to {cve}. {why or target.NO_PACKAGES}"
+    states = {one.state for verdict in match.verdicts for one in verdict.findings if one.cve == cve}
+    if "no_fix" in states or any(cve in verdict.unfixed for verdict in match.verdicts):
+        return f"It is exposed to {cve}, and its distribution has no fix."
+    if "unknown" in states:
+        return f"It is unknown whether it is exposed to {cve}; 'nanny-ops cve show' says why."
+    release, facts = matching.release_of(installed), knowledge.facts(tx, [cve])[cve]
+    state, why = target.state_without_finding(coverage, why, release, match.not_covered, facts)
+    return "" if state == "not_affected" else f"It is unknown whether it is exposed to {cve}. {why}"
 
 
 def is_known(tx: Tx, cve: str) -> bool:

@@ -74,7 +74,10 @@ def _settle(seen: Observation, old: Exposure, now: datetime) -> Exposure:
     binaries = {name for verdict in verdicts for name in verdict.component.binaries}
     if not is_kernel and (note := _still_running(seen, binaries)):
         return replace(row, state="not_running", note=note)
-    return replace(row, closed_at=max(installed.seen_at, old.first_seen_at), closed_as="fixed", note="")
+    # Code that had to wait for a restart runs since then, not since the check before it.
+    restarted_at = installed.restarted_at if old.state == "not_running" else None
+    effective_at = max(filter(None, (installed.seen_at, restarted_at, old.first_seen_at)))
+    return replace(row, closed_at=effective_at, closed_as="fixed", note="")
 
 
 def _still_running(seen: Observation, binaries: set[str]) -> str:

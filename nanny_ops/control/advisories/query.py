@@ -15,7 +15,6 @@ from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.advisories.store import acceptance_store, exposure_store, feed_store
 from nanny_ops.control.advisories.store.exposure_store import COUNTED, Exposure, MatchedTarget, Total, TotalFilter
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.clock import stamp_optional
 from nanny_ops.protocol.cve import AdvisoryFeed, Coverage, Cve, CveCoverage, CveFinding, CveRow, CveState, CveTarget
 from nanny_ops.protocol.plural import counted
@@ -201,41 +200,22 @@ def _unfixed(tx: Tx, teams: Collection[str], cve: str, facts: Facts) -> Iterable
                 yield from ((key, hole) for key in exposure_store.with_unfixed(tx, teams, release, hole.package))
 
 
-def _state_without_finding(row: MatchedTarget, facts: Facts) -> tuple[CveState, str]:
-    """Return ``not_affected`` only if a current feed of the target's own distribution has looked at the CVE."""
-    if row.coverage in {"unknown", "not_covered"}:
-        return cast("CveState", row.coverage), row.why
-    system, others = row.release.partition(":")[0], row.not_covered.split()
-    if alike := [name for name in others if any(_is_alike(name, package) for package in facts.packages)]:
-        return "not_covered", f"No feed describes its build of {join_names(alike)}."
-    if not {system, row.release}.intersection(facts.listed_by):
-        whole = component.DISTRIBUTIONS[system].lists_unfixed
-        return "unknown", f"The feed of its distribution {'does not list it' if whole else 'lists no fix for it'}."
-    return "not_affected", f"Not covered there: {join_names(others)}." if others else ""
-
-
-def _is_alike(name: str, package: str) -> bool:
-    """Check whether another build may be of this package, as ``pve-qemu-kvm`` is of ``qemu``."""
-    if component.is_kernel(name) or component.is_kernel(package):
-        return component.is_kernel(name) and component.is_kernel(package)
-    first, second = (text.partition(".")[0].rstrip("0123456789-") for text in (name, package))
-    return first in second or second in first
-
-
 def _add_others(cve: str, facts: Facts, rows: Iterable[MatchedTarget], found: dict[str, CveFinding]) -> None:
     """Add the targets without a finding; for a hole in the kernel, a container gets the state of its node."""
-    is_kernel = any(map(component.is_kernel, facts.packages))
+    kernels = [component.is_kernel(name) for name in facts.packages]
     states: dict[tuple[str, ...], tuple[CveState, str]] = {}
     for row in sorted((row for row in rows if row.id not in found), key=lambda row: row.target.startswith("lxc:")):
         values: dict[str, Any] = {"cve": cve, "target_id": row.id, "target": _kind(row.target), "name": row.name}
-        if is_kernel and row.target.startswith("lxc:"):
+        if (alike := (row.coverage, row.why, row.release, row.not_covered)) not in states:
+            states[alike] = target.state_without_finding(*alike[:3], row.not_covered.split(), facts)
+        own = {"state": states[alike][0], "note": states[alike][1]}
+        if any(kernels) and row.target.startswith("lxc:"):
             host = vars(found[row.host_id]) if row.host_id in found else {"state": "unknown", "note": NO_AGENT}
-            values = host | values | {"note": f"It runs the kernel of its node {row.node}. {host['note']}".strip()}
-        else:
-            if (alike := (row.coverage, row.why, row.release, row.not_covered)) not in states:
-                states[alike] = _state_without_finding(row, facts)
-            values["state"], values["note"] = states[alike]
-        found[row.id] = CveFinding(**values)
+            # The node answers only for the kernel, and a CVE may be in other packages too.
+            is_in_kernel = not host.get("package") or component.is_kernel(host["package"])
+            if all(kernels) or (is_in_kernel and host["state"] != "not_affected"):
+                own = host | {"note": f"It runs the kernel of its node {row.node}. {host['note']}".strip()}
+        found[row.id] = CveFinding(**own | values)
 
 
 def _is_open(one: CveFinding) -> bool:

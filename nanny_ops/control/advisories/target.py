@@ -1,12 +1,14 @@
 """The hosts and guests that are matched, and how far the advisories cover each."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from typing import cast
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.advisories import matching
+from nanny_ops.control.advisories import component, matching
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
+from nanny_ops.control.advisories.feeds.content import Facts
 from nanny_ops.control.advisories.feeds.feed import Feed
 from nanny_ops.control.advisories.store import feed_store
 from nanny_ops.control.advisories.store.exposure_store import MatchedTarget
@@ -19,8 +21,9 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.cve import Coverage
+from nanny_ops.protocol.cve import Coverage, CveState
 from nanny_ops.protocol.patch_report import System
 
 #: How long the packages of a target, and a feed that cannot be fetched, count as known.
@@ -110,6 +113,32 @@ def problem_of(feed: Feed, stored: Mapping[str, StoredFeed], now: datetime) -> s
     if feed.is_busy and now - row.changed_at > QUIET:
         return f"The feed {feed.name} is stale: its source has not changed since {row.changed_at.date()}."
     return ""
+
+
+def state_without_finding(
+    coverage: Coverage, why: str, release: str, others: Sequence[str], facts: Facts
+) -> tuple[CveState, str]:
+    """Return ``not_affected`` only if a current feed of the target's own distribution has looked at the CVE.
+
+    ``others`` are its source packages that no feed describes.
+    """
+    if coverage in {"unknown", "not_covered"}:
+        return cast("CveState", coverage), why
+    system = release.partition(":")[0]
+    if alike := [name for name in others if any(_is_alike(name, package) for package in facts.packages)]:
+        return "not_covered", f"No feed describes its build of {join_names(alike)}."
+    if not {system, release}.intersection(facts.listed_by):
+        whole = component.DISTRIBUTIONS[system].lists_unfixed
+        return "unknown", f"The feed of its distribution {'does not list it' if whole else 'lists no fix for it'}."
+    return "not_affected", f"Not covered there: {join_names(others)}." if others else ""
+
+
+def _is_alike(name: str, package: str) -> bool:
+    """Check whether another build may be of this package, as ``pve-qemu-kvm`` is of ``qemu``."""
+    if component.is_kernel(name) or component.is_kernel(package):
+        return component.is_kernel(name) and component.is_kernel(package)
+    first, second = (text.partition(".")[0].rstrip("0123456789-") for text in (name, package))
+    return first in second or second in first
 
 
 def _row(key: str, team_id: str, place: tuple[str, str], name: str, node: str) -> MatchedTarget:

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any, TypeVar
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import package_set_store
+from nanny_ops.control.fleet.store import package_set_store, patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.protocol.clock import parse_stamp, stamp
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
@@ -18,6 +18,8 @@ from nanny_ops.protocol.patch_report import PatchReport, System
 
 #: The key in the body of a patch status, and the digest with which an order asks for the whole list.
 KEY, NO_DIGEST = "installed", "none"
+#: The key there that makes a check due at once, until one has been tried.
+CHECK_DUE = "check_due"
 #: The packages that are kept of each stale service.
 MAX_STALE_PACKAGES = 100
 T = TypeVar("T", InstalledReport, System)
@@ -46,6 +48,8 @@ class Installed:
     in_container: bool = False
     #: The processes that use replaced files, each with the packages of those files; None if that is unknown.
     stale: Mapping[str, Sequence[str]] | None = None
+    #: When a reboot or the restart of a service last changed ``stale`` without a check.
+    restarted_at: datetime | None = None
 
     @property
     def not_running(self) -> frozenset[str]:
@@ -66,6 +70,12 @@ def of_teams(tx: Tx, teams: Collection[str] | None) -> dict[tuple[str, str], Ins
 def body(set_id: str, now: datetime, **more: Any) -> dict[str, Any]:
     """Return the part of a patch status for a set that a target has from now on; ``more`` are fields of the record."""
     return {KEY: {"set_id": set_id, "seen_at": stamp(now), "changed_at": stamp(now), "stale": {}, **more}}
+
+
+def forget(tx: Tx, scope: str, target: str) -> None:
+    """Drop the packages of a destroyed guest: Proxmox VE gives its VMID to the next new one, which needs a check."""
+    if (kept := patch_status_store.find(tx, scope, target)) and kept.body.get(KEY):
+        patch_status_store.put(tx, replace(kept, body={**kept.body, KEY: None, CHECK_DUE: True}))
 
 
 def known_digest(kept: Upkeep | None) -> str:
@@ -116,5 +126,5 @@ def _packages(found: InstalledReport) -> list[InstalledPackage]:
 
 
 def _read(scope: str, target: str, team_id: str, values: Mapping[str, Any]) -> Installed:
-    times = {name: parse_stamp(values[name]) for name in ("seen_at", "changed_at")}
+    times = {name: parse_stamp(values[name]) for name in ("seen_at", "changed_at", "restarted_at") if name in values}
     return Installed(scope, target, team_id, **{**values, **times})

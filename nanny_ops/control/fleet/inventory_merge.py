@@ -10,6 +10,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
+from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet import series
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
@@ -217,6 +218,8 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
             continue  # it was migrated meanwhile, as its new node has already reported
         new = guest_row(context.place, context.agent, report, body, context.now, context.at, old)
         (fresh if old is None else changed).append(new)
+        if old is not None and old.kind != new.kind:
+            fleet_installed.forget(tx, context.place.scope, f"{old.kind}:{vmid}")
         changes += of_guest(context.scope, old, new, bodies.get(vmid, {}), body)
     inventory_store.add_guests(tx, fresh)
     inventory_store.change_guests(tx, changed)
@@ -286,6 +289,8 @@ def merge_guest_list(
     returned = [row for row in rows.values() if row.gone_at and row.vmid in listed]
     inventory_store.mark_guests(tx, [row.id for row in lost], gone_at=now)
     inventory_store.mark_guests(tx, [row.id for row in returned], gone_at=None)
+    for guest in lost:
+        fleet_installed.forget(tx, place.scope, f"{guest.kind}:{guest.vmid}")
     first = scope.listed_at is None
     undescribed = listed - rows.keys() if first else listed.intersection(scope.undescribed) - rows.keys()
     row = replace(scope, listed_at=at, undescribed=sorted(undescribed))

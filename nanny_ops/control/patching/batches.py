@@ -86,7 +86,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
         tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped, places=picked
     )
     cve.check(tx, request.order)
-    chosen = replace(chosen, targets=cve.exposed(tx, request.order, chosen.targets))
+    chosen = replace(chosen, targets=cve.exposed(tx, request.order, chosen.targets, now))
     if len(chosen.targets) > MAX_TARGETS:
         raise ValidationFailed(
             f"select: {len(chosen.targets)} targets match, and a batch may have {MAX_TARGETS}; narrow it down.",

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
@@ -9,6 +10,7 @@ from nanny_ops.control.advisories import fixes
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.cve import normalize
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, PatchTerms
@@ -28,20 +30,31 @@ def check(tx: Tx, terms: PatchTerms) -> None:
             raise ValidationFailed(f"cves: no advisory names {cve}; {advice}.", field="cves")
 
 
-def closing(tx: Tx, terms: PatchTerms, place: Place) -> list[str] | None:
-    """Return the packages whose updates close the CVEs of some terms on a target; None without advisories for it."""
-    found, wanted = fixes.of_target(tx, place), set(map(normalize, terms.cves))
+def closing(tx: Tx, cves: Sequence[str], place: Place) -> list[str] | None:
+    """Return the packages whose updates close some CVEs on a target; None without advisories for it."""
+    found, wanted = fixes.of_target(tx, place), set(map(normalize, cves))
     return None if found is None else sorted({fix.package for fix in found if fix.cve in wanted})
 
 
-def is_closed(tx: Tx, terms: PatchTerms, place: Place) -> bool:
+def is_closed(tx: Tx, terms: PatchTerms, place: Place, now: datetime) -> bool:
     """Return whether the terms name CVEs, and a target is known to need neither an update nor a restart for them."""
-    return bool(terms.cves) and closing(tx, terms, place) == [] and not _awaits_restart(tx, terms, place)
+    if not terms.cves or closing(tx, terms.cves, place) != []:
+        return False
+    return not (_awaits_restart(tx, terms, place) or _doubt(tx, terms, place, now))
 
 
-def exposed(tx: Tx, terms: PatchTerms, targets: Sequence[Candidate]) -> list[Candidate]:
-    """Return the targets that may have something to do; those without advisories are refused later, with the reason."""
-    return [target for target in targets if not is_closed(tx, terms, target.place)]
+def left_open(tx: Tx, cves: Sequence[str], place: Place) -> str:
+    """Return a sentence if a target still lacks a fix after the patch for some CVEs."""
+    if not cves or not (names := closing(tx, cves, place)):
+        return ""
+    still = [cve for cve in map(normalize, cves) if closing(tx, [cve], place)]
+    advice = "Check that its repositories offer the fix, and what the order has left."
+    return f"Still exposed to {join_names(still)}, through {join_names(names)}. {advice}"
+
+
+def exposed(tx: Tx, terms: PatchTerms, targets: Sequence[Candidate], now: datetime) -> list[Candidate]:
+    """Return the targets that may have something to do; those in doubt are refused later, with the reason."""
+    return [target for target in targets if not is_closed(tx, terms, target.place, now)]
 
 
 def nobody(terms: PatchTerms) -> str:
@@ -50,7 +63,7 @@ def nobody(terms: PatchTerms) -> str:
     return f"No selected target is known to need a fix for {names}; 'nanny-ops cve show' has the state of each."
 
 
-def restrict(tx: Tx, request: PatchRequest, place: Place) -> PatchRequest:
+def restrict(tx: Tx, request: PatchRequest, place: Place, now: datetime) -> PatchRequest:
     """Return a request for just the packages that close its CVEs. Raises Conflict, ValidationFailed.
 
     If the fix is installed and does not run yet, the order installs nothing and only restarts services.
@@ -58,15 +71,14 @@ def restrict(tx: Tx, request: PatchRequest, place: Place) -> PatchRequest:
     check(tx, request)
     if request.as_shown:
         raise ValidationFailed("cves: is inherited from the dry run of as_shown; omit it.", field="cves")
-    names, cves = closing(tx, request, place), " or ".join(map(normalize, request.cves[:5]))
-    if names is None:
-        raise Conflict(f"It is unknown whether it is exposed to {cves}; 'nanny-ops cve show' says why.")
+    names, cves = closing(tx, request.cves, place) or [], " or ".join(map(normalize, request.cves[:5]))
     if wanted := [name for name in names if not first_match(name, request.exclude)]:
         return replace(request, only=wanted)
     if names:
         raise Conflict(f"The order excludes the packages that close {cves}: {', '.join(names)}.")
     if not _awaits_restart(tx, request, place):
-        raise Conflict(f"It has no update that closes {cves}; 'nanny-ops cve show' has its state.")
+        no_update = f"It has no update that closes {cves}; 'nanny-ops cve show' has its state."
+        raise Conflict(_doubt(tx, request, place, now) or no_update)
     if not request.restart_services:
         raise Conflict(f"The fix for {cves} is installed but not running; give --restart-services, or reboot it.")
     return replace(request, exclude=["*"])
@@ -81,6 +93,10 @@ def security_fixes(tx: Tx, place: Place, *, exploited: bool = False) -> list[str
 def rated(updates: Sequence[P], names: Collection[str]) -> list[P]:
     """Return pending updates, those of some packages marked as security updates."""
     return [replace(item, security=True) if bare_name(item.name) in names else item for item in updates]
+
+
+def _doubt(tx: Tx, terms: PatchTerms, place: Place, now: datetime) -> str:
+    return next(filter(None, (fixes.doubt(tx, place, cve, now) for cve in map(normalize, terms.cves))), "")
 
 
 def _awaits_restart(tx: Tx, terms: PatchTerms, place: Place) -> bool:

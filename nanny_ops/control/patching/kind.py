@@ -89,7 +89,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
         key = (agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
         if request.cves:
-            request = cve.restrict(tx, request, key)
+            request = cve.restrict(tx, request, key, now)
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
         if request.backup_storage == ANY_STORAGE:

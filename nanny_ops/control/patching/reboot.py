@@ -135,7 +135,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Update the patch status; ask for an inventory after the reboot of a guest, which would else lag."""
         if order.outcome == Outcome.OK:
-            status_update.after_reboot(tx, order)
+            status_update.after_reboot(tx, order, now)
         if order.vmid and order.started_at:
             query_service.ask(tx, [order.agent_id], "proxmox", now)
 

@@ -39,9 +39,8 @@ class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
 
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Take the service off those that wait for a restart."""
-        del now
         if order.outcome == Outcome.OK:
-            status_update.after_restart(tx, order, order.request["unit"])
+            status_update.after_restart(tx, order, order.request["unit"], now)
 
 
 KIND = RestartKind()

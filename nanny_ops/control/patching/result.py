@@ -172,6 +172,8 @@ def ingest(
         kept["unprotected"], reason = cause, f"{reason} {unprotected.WORDS}: {cause}".strip()
     changes = [_plain(change) for change in metadata.package_list]
     found = status_update.remember_installed(tx, order, metadata, now)
+    if outcome in GOOD and (still_open := _left_open(tx, order)):
+        to, outcome, reason = Status.FAILED, Outcome.PARTIAL, f"{still_open} {reason}".strip()
     changes, found = _rated(tx, order, changes, found)
     found = offered.remember(tx, order, changes, found, now)
     reason = f"{reason} {offered.describe_limit(order, found)}".strip()
@@ -189,6 +191,12 @@ def ingest(
     is_complete = has_looked and listed and package.covers_all_packages(ended)
     status_update.remember(tx, ended, report, now, is_complete=is_complete)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
+
+
+def _left_open(tx: Tx, order: StoredOrder) -> str:
+    """Return a sentence if a patch by CVE has not brought its fix; for the script, a missing update is no error."""
+    cves = order.request_as(PatchSpec).cves if order.spec.mode == "apply" else []
+    return cve.left_open(tx, cves, status_update.place(tx, order)) if cves else ""
 
 
 def _rated(

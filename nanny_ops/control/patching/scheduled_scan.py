@@ -17,12 +17,12 @@ from nanny_ops.control.agents.store import agent_store, duplicate_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import patch_status_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.status_update import CHECK_DUE
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.clock import EPOCH, stamp
 from nanny_ops.protocol.feature import JOIN, QEMU

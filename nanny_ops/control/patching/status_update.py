@@ -9,10 +9,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet import old_qemu
+from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
+from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport
@@ -21,8 +23,6 @@ from nanny_ops.protocol.patch_report import PatchReport
 RESTART_FIELDS = ("reboot_required", "reboot_why", "services", "kernel_running", "kernel_newest")
 #: Outcomes of a patch that may have changed packages without listing them.
 UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGET_LOST, Outcome.BAD_OUTPUT)
-#: The key that makes a check due at once, until one has been tried.
-CHECK_DUE = "check_due"
 #: The maximum length of each list among them.
 MAX_ITEMS = 100
 
@@ -54,7 +54,7 @@ def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now
     before, report = _before(tx, order), metadata.report
     found = before.body.get(fleet_installed.KEY)
     if report is not None and report.rolled_back:
-        found = found and found | {"stale": {}}
+        found = found and found | {"stale": {}, "restarted_at": stamp(now)}
     elif report is not None and report.installed is not None:
         found = fleet_installed.after_order(tx, before, report, order.id, now)
     elif order.spec.mode == "apply" and (metadata.package_list or metadata.outcome in UNLISTED):
@@ -66,7 +66,7 @@ def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now
     return replace(report, installed=replace(report.installed, rows=[]))
 
 
-def after_reboot(tx: Tx, order: StoredOrder) -> None:
+def after_reboot(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Record that a target runs its new code; a check follows, since only that tells which kernel has started."""
     kept = patch_status_store.find(tx, *place(tx, order))
     if kept is None:
@@ -74,11 +74,11 @@ def after_reboot(tx: Tx, order: StoredOrder) -> None:
     body = {**kept.body, "services": [], old_qemu.KEY: None}
     if found := kept.body.get(fleet_installed.KEY):
         kernel = {} if found.get("in_container") else {"kernel": "", "kernel_build": ""}
-        body |= {fleet_installed.KEY: found | kernel | {"stale": {}}, CHECK_DUE: True}
+        body |= {fleet_installed.KEY: found | kernel | {"stale": {}, "restarted_at": stamp(now)}, CHECK_DUE: True}
     patch_status_store.put(tx, replace(kept, body=body))
 
 
-def after_restart(tx: Tx, order: StoredOrder, unit: str) -> None:
+def after_restart(tx: Tx, order: StoredOrder, unit: str, now: datetime) -> None:
     """Record that a service runs its new code."""
     kept, names = patch_status_store.find(tx, *place(tx, order)), {unit, f"{unit}.service"}
     if kept is None or names.isdisjoint(kept.body.get("services", ())):
@@ -86,7 +86,8 @@ def after_restart(tx: Tx, order: StoredOrder, unit: str) -> None:
     body = {**kept.body, "services": [name for name in kept.body["services"] if name not in names]}
     if (found := kept.body.get(fleet_installed.KEY)) and found["stale"]:
         body[fleet_installed.KEY] = found | {
-            "stale": {name: of for name, of in found["stale"].items() if name not in names}
+            "stale": {name: of for name, of in found["stale"].items() if name not in names},
+            "restarted_at": stamp(now),
         }
     patch_status_store.put(tx, replace(kept, body=body))
 

@@ -108,7 +108,7 @@ class Planner:
         policy, guest = self._terms.policy, machine.guest and TaggedGuest(machine.guest.id, machine.guest.tags)
         holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
         excluded = [*policy.exclude, *(item.name for item in holds)]
-        closing = cve.closing(self._tx, policy, machine.place) or () if policy.cves else None
+        closing = cve.closing(self._tx, policy.cves, machine.place) or () if policy.cves else None
         found = [
             package
             for package in sorted(self._pending.get(machine.place[1], ()), key=lambda item: item.name)

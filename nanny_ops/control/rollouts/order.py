@@ -40,7 +40,7 @@ def draft(
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
     else:
         patch = PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid)
-        if patch.cves and (step == "probe" or cve.is_closed(tx, patch, machine.place)):
+        if patch.cves and (step == "probe" or cve.is_closed(tx, patch, machine.place, now)):
             patch = replace(patch, cves=[], mode="dry-run", protect="none")  # closed since the plan
         draft = order_service.draft(tx, person, "patch", agent, patch, now)
     if step == "probe":

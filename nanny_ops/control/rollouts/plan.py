@@ -119,7 +119,7 @@ def _make(tx: Tx, team_id: str, request: RolloutRequest, now: datetime, only: Ca
     check(tx, team_id, request)
     chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.policy.start_stopped)
     wanted = [target for target in chosen.targets if only is None or only(target.place)]
-    wanted = cve.exposed(tx, request.policy, wanted)
+    wanted = cve.exposed(tx, request.policy, wanted, now)
     if len(wanted) > MAX_TARGETS:
         message = f"{len(wanted)} targets match, and a rollout may have {MAX_TARGETS}; narrow the selection"
         raise ValidationFailed(f"select: {message}.", field="select")

@@ -1,7 +1,9 @@
 """When a hole was first seen, its fix installed and the new code running; holds, acceptances and the event."""
 
 import asyncio
+from dataclasses import replace
 from datetime import timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -9,8 +11,10 @@ import pytest
 from nanny_ops.control.admin import retention
 from nanny_ops.control.advisories import acceptance
 from nanny_ops.control.advisories.matcher import Matcher
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import events
-from nanny_ops.control.patching import hold_admin, update_supply
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.patching import hold_admin, status_update, update_supply
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.cve import CveAcceptanceRequest
@@ -54,6 +58,39 @@ def test_a_hole_is_closed_when_the_new_code_runs(exposed: CveSite) -> None:
     (row,) = exposed.history()
     assert (row.first_seen_at, row.installed_at, row.closed_at) == (began, began + HOUR, began + 2 * HOUR)
     assert (row.order_id, row.closed_as, exposed.listed()) == ("patch-1", "fixed", [])
+
+
+@pytest.mark.parametrize("how", ["reboot", "restart"])
+def test_a_fix_is_effective_from_the_restart_and_not_from_the_check_before(exposed: CveSite, how: str) -> None:
+    exposed.check("g100", NEW, stale={"nginx.service": ["libssl3"]})
+    exposed.now += 50 * HOUR
+    order: Any = SimpleNamespace(agent_id="agent-pve1", target="lxc:100")
+
+    def restart(tx: Tx) -> None:
+        kept = patch_status_store.find(tx, *status_update.place(tx, order))
+        patch_status_store.put(tx, replace(kept, body=kept.body | {"services": ["nginx.service"]}))
+        if how == "reboot":
+            status_update.after_reboot(tx, order, exposed.now)
+        else:
+            status_update.after_restart(tx, order, "nginx", exposed.now)
+
+    exposed.database.write_now(restart)
+    exposed.match()
+    assert [(row.closed_as, row.closed_at) for row in exposed.history()] == [("fixed", exposed.now)]
+
+
+@pytest.mark.parametrize("meanwhile", [None, "qemu"])
+def test_a_new_guest_does_not_inherit_the_packages_of_its_vmid(exposed: CveSite, meanwhile: str | None) -> None:
+    exposed.check("g101", NEW)
+    assert exposed.shown(A)["g101"].state == "not_affected"
+    del exposed.fleet.guests[101]
+    if meanwhile:
+        exposed.fleet.add(101, "pve1", kind=meanwhile)
+    exposed.fleet.says("pve1")
+    exposed.fleet.add(101, "pve1")
+    exposed.fleet.says("pve1")
+    exposed.match()
+    assert exposed.shown(A)["g101"].state == "unknown"
 
 
 def test_a_hole_that_returns_is_a_new_row(exposed: CveSite) -> None:

@@ -142,6 +142,14 @@ def test_a_container_runs_the_kernel_of_its_node(site: CveSite) -> None:
     )
 
 
+def test_a_node_answers_only_for_the_kernel_of_its_containers(site: CveSite) -> None:
+    site.load("debian", feeds.debian({"linux": {A: fixed("6.1.76-1")}, "bluez": {A: fixed("2-1")}}))
+    site.check("g100", package("tar", "1-1"))
+    for bluez, state in (("2-1", "not_affected"), ("1-1", "fix_available")):
+        site.check("pve1", image("6.1.0-18-amd64", "6.1.76-1"), package("bluez", bluez), kernel="6.1.0-18-amd64")
+        assert [site.shown(A)[name].state for name in ("pve1", "g100", "g101")] == [state, "not_affected", "unknown"]
+
+
 def test_builds_of_others_are_not_covered_and_never_clean(site: CveSite) -> None:
     site.load(
         "debian", feeds.debian({"nginx": {A: fixed("1.22.1-9")}, "qemu": {B: unfixed()}, "tar": {C: fixed("1-1")}})

@@ -3,7 +3,7 @@
 import asyncio
 import io
 import json
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -35,7 +35,8 @@ HOLE, OTHER = "CVE-2099-0001", "CVE-2099-0002"
 
 def load_feeds(database: Database, now: datetime, folder: Path) -> None:
     refresher = Refresher(database, Settings(data_dir=folder), lambda: now)
-    debian = feeds.debian({"tls": {HOLE: feeds.fixed("2")}, "sql": {OTHER: feeds.fixed("2")}})
+    holes = {"tls": {HOLE: feeds.fixed("2")}, "old-tls": {HOLE: feeds.unfixed()}, "sql": {OTHER: feeds.fixed("2")}}
+    debian = feeds.debian(holes)
     for name, content in (("debian", debian), ("kev", feeds.kev(HOLE))):
         delivery = Delivery(source="test", fetched_at=now)
         asyncio.run(refresher.take(feed_catalogue.named(name), io.BytesIO(content), delivery))
@@ -70,6 +71,30 @@ def test_only_exposed_targets_get_only_the_packages_that_close_it(site: Site) ->
     assert site.sim.get(key).outcome == "ok"
     with pytest.raises(ValidationFailed, match=f"No selected target is known to need a fix for {HOLE}"):
         site.plan(**terms)
+
+
+def test_a_patch_that_leaves_its_cve_open_is_not_ok(site: Site) -> None:
+    site.offered["tls"].clear()  # the mirror lags behind the advisory
+    key = site.sim.start(policy={"mode": "apply", "cves": [HOLE]}, select={"names": ["db"]})
+    site.sim.run()
+    db = site.sim.targets(key)["db"]
+    assert (db.outcome, db.reason.partition(". ")[0]) == ("partial", f"Still exposed to {HOLE}, through tls")
+    assert site.sim.get(key).outcome != "ok"
+
+
+@pytest.mark.parametrize(
+    ("name", "origin", "age", "reason"),
+    [
+        ("tls", "Debian", 8, "Its packages were last checked on"),
+        ("tls", "Other", 0, "No feed describes its build of tls"),
+        ("old-tls", "Debian", 0, "its distribution has no fix"),
+    ],
+)
+def test_a_target_in_doubt_does_not_pass_for_closed(site: Site, name: str, origin: str, age: int, reason: str) -> None:
+    seen_at, packages = site.sim.now - timedelta(days=age), [package(name, "2", origin=origin)]
+    site.sim.database.write_now(lambda tx: put_packages(tx, "web1", packages, seen_at, kernel="6.1"))
+    skipped = {item.name: item.reason for item in site.plan(policy={"mode": "apply", "cves": [HOLE]}).skipped}
+    assert reason in skipped["web1"]
 
 
 def test_a_target_that_was_fixed_since_the_plan_is_no_failure(site: Site) -> None:
