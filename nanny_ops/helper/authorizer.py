@@ -202,7 +202,24 @@ class Authorizer:
         if isinstance(job, DrainJob):
             return self._authorize_drain(job)
         self._permit(job.kind, HOST if job.vmid is None else str(job.vmid))
+        if isinstance(job, RollbackJob):
+            self._permit_unsigned(job.kind)
         return job
+
+    def _permit_unsigned(self, operation: str) -> None:
+        """Refuse what only follows from ``patch``, where the control plane cannot sign a patch. Raises VerbRefused."""
+        try:
+            policy = self.policy()
+            if operation in policy.operations:
+                return
+            origins = {key.origin for key in self.keyring.trusted(policy).values()}
+        except SettingsError as error:
+            raise _refusal(error.message) from error
+        if "control-plane" not in origins:
+            raise _refusal(
+                f"Nobody signs a {operation}, and this machine trusts no key of the control plane. Its owner can add "
+                f'"{operation}" to operations in {self.policy_file}.'
+            )
 
     def _authorize_drain(self, job: DrainJob) -> DrainJob:
         try:

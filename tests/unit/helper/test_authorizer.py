@@ -14,7 +14,7 @@ from nanny_ops.helper.keyring import Keyring
 from nanny_ops.machine.frame import SCRIPT_CAP
 from nanny_ops.machine.plan import HookScript, Plan
 from nanny_ops.machine.update_verbs import ConfirmUpdate, EndUpdate, StageUpdate, SwitchUpdate
-from nanny_ops.machine.verbs import KeySignature, ScriptJob, SignatureCheck, VerifySignature
+from nanny_ops.machine.verbs import KeySignature, RollbackJob, ScriptJob, SignatureCheck, VerifySignature
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.signature import encode
@@ -283,3 +283,11 @@ def test_where_nothing_may_be_changed_a_script_must_say_that_it_can_look(tmp_pat
     assert "has no line '# nanny-ops: dry-run'" in refused(authorizer, blunt)[1]
     assert "no guest is started" in refused(authorizer, replace(JOB, vmid=101, plan=Plan(start_stopped=True)))[1]
     assert "signed" in refused(make(tmp_path), blunt)[1]  # where it may change things, only its signatures count
+
+
+def test_a_rollback_follows_from_patch_only_where_the_control_plane_may_sign(tmp_path: Path) -> None:
+    job = RollbackJob(job_id="op-2", vmid=101, snapshot="nanny-20260304-ab12", operation_id="op-1", timeout_seconds=60)
+    assert make(tmp_path, keys=[f"{KEYS[0]} control-plane"]).authorize(job) == job
+    with pytest.raises(VerbRefused, match='add "rollback" to operations'):
+        make(tmp_path, keys=[f"{KEYS[0]} offline"]).authorize(job)
+    assert make(tmp_path, 'operations = ["rollback"]', [f"{KEYS[0]} offline"]).authorize(job) == job
