@@ -16,6 +16,7 @@ def main(argv: Sequence[str]) -> int:
     """Install or upgrade; return 0, 1 for a failure, 2 for a wrong option or answer, or 130 after an interruption."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)  # so that a half-made container is removed then too
+    os.umask(0o022)  # 'pct create' and the build inherit it; with a stricter one, only root could read their files
     try:
         wanted = options.parse(argv, sys.stdin)
         if os.geteuid() != 0:

@@ -190,12 +190,12 @@ class Node:
 
 
 def _network_of(interface: dict[str, Any]) -> Network:
-    """Return the network that an interface of the node is in: a bridge, or a VLAN on one."""
+    """Return the network that an interface of the node is in: a bridge, a VLAN on one, or a port of Open vSwitch."""
     device, _, tag = interface["iface"].partition(".")
-    vlan = int(interface.get("vlan-id") or (tag if tag.isdecimal() else 0))
+    vlan = int(interface.get("vlan-id") or interface.get("ovs_tag") or (tag if tag.isdecimal() else 0))
     own, via = interface.get("cidr", ""), interface.get("gateway", "")
     return Network(
-        interface.get("vlan-raw-device", device),
+        interface.get("vlan-raw-device") or interface.get("ovs_bridge", device),
         vlan,
         of_node=IPv4Interface(own) if "." in own else None,
         node_gateway=IPv4Address(via) if "." in via else None,

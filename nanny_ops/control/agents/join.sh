@@ -2,6 +2,7 @@
 # Fetches the package of nanny-agent, verifies it, and runs its command 'join' without installing it.
 # That command shows what it will change and asks first. The join line has the SHA-256 of this file.
 set -eu
+umask 022 # the agent's user reads the CA and the folders that are made here
 url=@URL@
 authority=@AUTHORITY@
 packages=@PACKAGES@

@@ -1,5 +1,7 @@
 """The container is planned from what the node has, and a failure leaves none behind; tests/machines runs a real one."""
 
+import os
+import signal
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,6 +11,7 @@ from urllib.parse import urlencode
 import pytest
 
 from nanny_ops.errors import MachineError, SettingsError
+from nanny_ops.installer import __main__ as installer
 from nanny_ops.installer import container, on_node
 from nanny_ops.installer.container import NOTE, Plan
 from nanny_ops.installer.host import Host
@@ -90,7 +93,14 @@ def test_what_the_node_does_not_have_is_refused(given: dict[str, Any], said: str
         planned(asking("8.4"), **given)
 
 
-@pytest.mark.parametrize("device", [{"iface": "vmbr1.20"}, {"iface": "m", "vlan-raw-device": "vmbr1", "vlan-id": "20"}])
+@pytest.mark.parametrize(
+    "device",
+    [
+        {"iface": "vmbr1.20"},
+        {"iface": "m", "vlan-raw-device": "vmbr1", "vlan-id": "20"},
+        {"iface": "m", "ovs_bridge": "vmbr1", "ovs_tag": "20"},
+    ],
+)
 def test_the_container_is_in_the_vlan_of_the_nodes_gateway(device: dict[str, str]) -> None:
     bridges = ({"iface": "vmbr0", "type": "bridge", "cidr": "198.51.100.2/24"}, {"iface": "vmbr1", "type": "bridge"})
     own = device | {"type": "vlan", "cidr": "192.0.2.11/24", "gateway": "192.0.2.1"}
@@ -155,3 +165,13 @@ def test_a_failure_leaves_neither_container_nor_template(lab: Lab, monkeypatch: 
     with pytest.raises(MachineError, match=r"(?s)container 100.*run './run install' again"):
         container.created(node, plan, Terminal(False)).__enter__()
     assert (list(lab.cluster.guests), lab.cluster.storages["local"].volumes_on("pve1")) == ([101], [])
+
+
+def test_a_strict_umask_is_not_passed_on(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    before = os.umask(0o077)
+    try:
+        assert installer.main(["--source", ".", "--port", "1"]) == 2
+    finally:
+        used = os.umask(before)
+    assert used == 0o022
