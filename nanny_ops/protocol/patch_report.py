@@ -167,6 +167,8 @@ class PatchReport:
     #: The same with details, and with ``init``; then the services that this job has restarted.
     stale: Annotated[list[StaleService], MaxLen(MAX_PATHS)] = field(default_factory=list)
     restarted: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    #: The enabled services that the probe ``services`` has found running before the change.
+    boot_services: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: Packages that it was to install in a version that no canary got.
     untested: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     installed: InstalledReport | None = None

@@ -54,6 +54,7 @@ class Machine:
     reboot_outcome: str = "ok"
     reboot_required: bool | None = False
     healthy: bool = True
+    boot_services: list[str] = field(default_factory=list)
     #: What a patch gets that asks for a protection.
     protection: Protection = field(default_factory=lambda: Protection(kind="snapshot"))
     packages: dict[str, str] = field(default_factory=lambda: {"openssl": "3.0.2"})
@@ -252,8 +253,10 @@ def request(**fields: Any) -> RolloutRequest:
 
 def _patch_result(job: Job) -> ResultMetadata:
     machine, spec = job.machine, job.order.request
-    outcome = machine.outcome if job.kind == "apply" else "ok"
+    outcome = machine.outcome if job.kind == "apply" else "ok" if machine.packages else "nothing_to_do"
     probes = [ProbeResult(name="tcp 80", stage="before", healthy=machine.healthy)] if spec.get("probes") else []
+    units = [probe["unit"] for probe in spec.get("probes", []) if probe.get("unit") in machine.boot_services]
+    probes += [ProbeResult(name=f"unit {unit}", stage="before", healthy=machine.healthy) for unit in units]
     protection = machine.protection if spec.get("protect", "none") != "none" and job.kind == "apply" else None
     return ResultMetadata(
         operation_id=job.order.id,
@@ -265,5 +268,10 @@ def _patch_result(job: Job) -> ResultMetadata:
             PackageChange(name=name, old_version="1.0", version=version, security=name == "openssl")
             for name, version in machine.packages.items()
         ],
-        report=PatchReport(reboot_required=machine.reboot_required, probes=probes, protection=protection),
+        report=PatchReport(
+            reboot_required=machine.reboot_required,
+            probes=probes,
+            protection=protection,
+            boot_services=machine.boot_services,
+        ),
     )

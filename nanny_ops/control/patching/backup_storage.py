@@ -25,9 +25,13 @@ def of_guest(tx: Tx, agent: Agent, guest: Guest | None) -> str:
     """Return the storage for the backup of a guest; empty for a host, or if none fits."""
     if guest is None:
         return ""
-    storages = tx.found(("storages by node", guest.scope), lambda: by_node(tx, guest.scope))
     rules = policies.get_policy(tx, agent)
-    return choose(guest.body, storages.get(guest.node, {}), rules.job_token if rules else None)
+    return choose(guest.body, on_node(tx, guest), rules.job_token if rules else None)
+
+
+def on_node(tx: Tx, guest: Guest) -> dict[str, Storage]:
+    """Return the storages of a guest's node by name."""
+    return tx.found(("storages by node", guest.scope), lambda: by_node(tx, guest.scope)).get(guest.node, {})
 
 
 def by_node(tx: Tx, scope: str) -> dict[str, dict[str, Storage]]:

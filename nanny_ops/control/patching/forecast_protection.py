@@ -54,7 +54,7 @@ def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shiel
     if options.protect == "require-backup":
         own_gap = "" if options.backup_storage or _has_recent(options, guest, now) else NO_BACKUP
     else:
-        own_gap = _of_disks(guest).gap
+        own_gap = of_disks(guest.body, guest.storages).gap
     return replace(_expected(options, guest, now, is_left_open=is_left_open), own_gap=own_gap)
 
 
@@ -87,18 +87,19 @@ def token_gap(token: JobToken, path: str, *privileges: str) -> str:
 def _snapshot(guest: GuestSetting) -> Shield:
     if gap := _guest_gap(guest, "VM.Snapshot"):
         return Shield(gap=gap, by_token=True)
-    return _of_disks(guest)
+    return of_disks(guest.body, guest.storages)
 
 
-def _of_disks(guest: GuestSetting) -> Shield:
-    disks = {key: str(value) for key, value in guest.body.items() if value and _is_disk(key)}
+def of_disks(config: Mapping[str, Any], storages: Mapping[str, Storage]) -> Shield:
+    """Return whether a guest's disks allow a snapshot on the storages of its node."""
+    disks = {key: str(value) for key, value in config.items() if value and _is_disk(key)}
     doubt, used = "" if disks else "Its disks are unknown.", {}
     for key, volume in sorted(disks.items()):
         if key.startswith("unused") or "media=cdrom" in volume:
             continue
         if (found := order_capacity.VOLUME.match(volume)) is None:
             return Shield(gap=f"{key} is a bind mount or a device, which has no snapshots.")
-        if (storage := guest.storages.get(found[1])) is None:
+        if (storage := storages.get(found[1])) is None:
             doubt = doubt or f"The type of the storage {found[1]} is unknown."
         elif storage.kind in NO_SNAPSHOTS and ".qcow2" not in volume:
             return Shield(gap=f"The storage {found[1]} ({storage.kind}) has no snapshots of raw volumes.")

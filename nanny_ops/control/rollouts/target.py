@@ -11,8 +11,9 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate, kernel
 from nanny_ops.control.patching.availability import Availability, Obstacle
+from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.rollouts import lock, version_limit
+from nanny_ops.control.rollouts import backup_check, lock, version_limit
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
@@ -20,6 +21,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.clock import EPOCH, SECOND
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+from nanny_ops.protocol.probe import MAX_PROBES
 
 #: The reason of an order that its rollout has withdrawn before it started.
 WITHDRAWN = "Withdrawn by its rollout before it began."
@@ -98,7 +100,7 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
         _wait(run, target, Obstacle("fault", problem))
     elif booted == "failed":
         update(run, target, state="failed", outcome=Outcome.PARTIAL.value, reason=problem)
-    elif not rollout_order.can_probe(run.request, machine):
+    elif not (rollout_order.can_probe(run.request, machine) or _boot_probes(run, target)):
         update(run, target, state="succeeded", reason="")
     else:
         return "probe" not in target.orders or run.now - STARTUP >= rebooted_at
@@ -168,8 +170,16 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     if bound and target.step == "patch":
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
     is_check = False
-    if target.step == "patch":
+    if (
+        target.step == "patch"
+        and backup_check.applies(run, target, child)
+        and not version_limit.was_checked(run, target)
+    ):
+        child, is_check = replace(child, request=child.request | {"mode": "dry-run", "protect": "none"}), True
+    elif target.step == "patch":
         child, is_check = version_limit.apply(run, target, machine, child)
+    elif target.step == "probe" and (units := _boot_probes(run, target)):
+        child = replace(child, request=child.request | {"probes": [*child.request.get("probes", []), *units]})
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
     expires_at = min(latest, run.now + timedelta(seconds=request.wait_seconds))
     spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
@@ -194,8 +204,8 @@ def _after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
         return not_started(target, Outcome.EXPIRED, child.reason)
     if target.step == "probe":
         return _after_probe(run, target, child)
-    if child.id == target.orders.get(version_limit.CHECK):  # if it has failed, the patch will say why
-        return {"state": "pending", "reason": ""}
+    if child.id == target.orders.get(version_limit.CHECK):
+        return _after_check(run, target, child)
     ended = {"outcome": child.outcome, "reason": child.reason}
     if child.outcome not in GOOD and not (target.step == "patch" and child.outcome in run.ring["accept"]):
         locked = lock.met_by(child)
@@ -204,6 +214,14 @@ def _after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
         return {"state": "pending", "step": "probe", "reason": ""}
     version_limit.record(run, target, child)
     return ended | _after_patch(run, child)
+
+
+def _after_check(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
+    """Go on to the patch, unless that would only make a backup; if the check has failed, the patch will say why."""
+    is_needless = child.outcome == Outcome.NOTHING_TO_DO and backup_check.applies(run, target, child)
+    if is_needless and _after_patch(run, child)["state"] == "succeeded":  # a reboot gets its backup
+        return {"state": "succeeded", "outcome": child.outcome, "reason": child.reason}
+    return {"state": "pending", "reason": ""}
 
 
 def _after_patch(run: Run, child: StoredOrder) -> dict[str, Any]:
@@ -234,6 +252,19 @@ def _after_probe(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]
     if child.created_at < _rebooted_at(run, target) + STARTUP:
         return {"state": "pending", "reason": reason.strip()}
     return {"state": "failed", "outcome": Outcome.UNHEALTHY.value, "reason": reason.strip()}
+
+
+def _boot_probes(run: Run, target: Target) -> list[dict[str, str]]:
+    """Return a probe for each service that ran before the patch, and that the reboot should have started again.
+
+    Only for a policy that restarts services, so that a schedule from before that option does not begin to halt.
+    """
+    policy = run.request.policy
+    if "reboot" not in target.orders or not policy.restart_services:
+        return []
+    names = (patch_store.report_of(run.tx, target.orders["patch"]) or {}).get("boot_services", [])
+    probes = [{"kind": "unit", "unit": name} for name in names if UNIT.fullmatch(name)]
+    return probes[: MAX_PROBES - len(policy.probes)]
 
 
 def _kernel(run: Run, target: Target, machine: Candidate) -> tuple[str, str]:

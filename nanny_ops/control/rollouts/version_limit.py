@@ -42,7 +42,7 @@ def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> t
     if script_support.obstacle(machine.agent, scripts.named(run.tx, child.script_id or "", [child.team_id]), VERSIONS):
         return child, False  # the plan has said so
     found = _installed(run, target)
-    if found is None and not _was_checked(run, target) and (request.min_age_hours or _tested(run)):
+    if found is None and not was_checked(run, target) and (request.min_age_hours or _tested(run)):
         check = {"mode": "dry-run", "protect": "none", "only": [], "security_only": False}
         return replace(child, request=child.request | check), True
     pending = {row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)}
@@ -83,7 +83,8 @@ def _follows_canary(run: Run) -> bool:
     return run.request.versions == "tested" and run.request.policy.mode == "apply" and run.progress.ring > 0
 
 
-def _was_checked(run: Run, target: Target) -> bool:
+def was_checked(run: Run, target: Target) -> bool:
+    """Return whether a dry run has preceded the target's patch."""
     check = order_store.find(run.tx, target.orders[CHECK]) if CHECK in target.orders else None
     return check is not None and check.started_at is not None  # one that was withdrawn is ordered again
 

@@ -39,7 +39,8 @@ def run_probes(context: JobContext, stage: str) -> list[ProbeResult]:
     for number, answer in zip(inside, answers, strict=True):
         if probes[number].kind == "services" and stage == "before":
             serving = probe_checks.parse_services(answer)
-            context.journal.note(serving=None if serving is None else sorted(serving))
+            enabled = probe_checks.parse_boot_services(answer)
+            context.journal.note(serving=None if serving is None else sorted(serving), boot_services=enabled)
         health[number] = probe_checks.evaluate(probes[number], answer, context.journal.facts.get("serving"))
     near = {n: check for n, probe in enumerate(probes) if n not in health and (check := _local_check(probe))}
     health |= _check_inside(context, near)

@@ -9,12 +9,22 @@ from nanny_ops.protocol.probe import Probe
 #: Whether a probe passed, None if unknown, and the reason.
 Health = tuple[bool | None, str]
 
-#: Prints the running services of systemd and the listening ports of a target.
+#: Prints the running services of systemd, those of them that start at boot, and the listening ports of a target.
 SERVING = """
 if command -v systemctl >/dev/null; then
-    systemctl list-units --type=service --state=running --no-legend --plain 2>/dev/null | while read -r unit rest; do
-        echo "service $unit"
-    done
+    systemctl list-units --type=service --state=running --no-legend --plain 2>/dev/null | {
+        set --
+        while read -r unit rest; do
+            echo "service $unit"
+            set -- "$@" "$unit"
+        done
+        [ $# = 0 ] || systemctl show --property=Id,UnitFileState -- "$@" 2>/dev/null | while read -r line; do
+            case $line in
+                Id=*) unit=${line#Id=} ;;
+                UnitFileState=enabled*) printf 'boot %s\\n' "$unit" ;;
+            esac
+        done
+    }
 fi
 cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r slot local remote state rest; do
     [ "$state" = 0A ] && echo "port ${local##*:}"
@@ -104,6 +114,12 @@ def parse_services(answer: QueryResult) -> set[str] | None:
         elif kind == "port" and re.fullmatch("[0-9A-F]{4}", name) and int(name, 16) < _EPHEMERAL:
             services.add(f"port {int(name, 16)}")
     return services
+
+
+def parse_boot_services(answer: QueryResult) -> list[str]:
+    """Return the running services that are enabled; one that was started on demand need not run after a reboot."""
+    enabled = {line.removeprefix("boot ") for line in answer.output.splitlines() if line.startswith("boot ")}
+    return sorted(enabled.intersection(parse_services(answer) or ()))
 
 
 def url(probe: Probe) -> str:

@@ -17,7 +17,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.run import TAIL, ProcessResult
 from nanny_ops.machine.script_run import UNREACHABLE, Verdict
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.patch_report import MAX_PATHS, PatchReport
 from nanny_ops.protocol.probe import STATELESS
 
 SCRIPT = "script"
@@ -80,6 +80,7 @@ class Workflow:
             notes,
             steps=context.journal.steps,
             probes=context.probes[:256],
+            boot_services=facts.get("boot_services", [])[:MAX_PATHS],
             hooks=context.hooks,
             protection=protection.get_protection(context),
             rolled_back=facts.get("rolled_back"),

@@ -2,9 +2,13 @@
 
 import pytest
 
+from nanny_ops.control.fleet.store import storage_store
+from nanny_ops.protocol import careful
 from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.unit.control.patching.test_backup_storage import storage
 from tests.unit.control.rollouts.site import GUESTS
 
+NODES = ("pve1", "pve2", "pve3")
 PROBED = {"mode": "apply", "probes": [{"kind": "tcp", "port": 80}]}
 
 
@@ -49,7 +53,39 @@ def test_guests_that_move_stop_or_go_meanwhile(sim: SimulatedFleet) -> None:
     key = sim.start()
     sim.report("db", node="pve3")
     sim.report("mail", status="stopped")
-    sim.report("wiki", gone_at=1)
+    sim.report("wiki", gone_at=sim.now)
     sim.run()
     assert sim.get(key).counts == {"succeeded": 4, "skipped": 2}
     assert sim.targets(key)["db"].node == "pve3"
+
+
+@pytest.mark.parametrize(("restarts", "state"), [(True, "failed"), (False, "succeeded")])
+def test_a_service_must_come_back_after_the_reboot(sim: SimulatedFleet, restarts: bool, state: str) -> None:
+    for name in ("db", "mail"):
+        sim.machines[name].boot_services = ["app.service", "not a unit"]
+    policy = careful.policy({"restart_services": restarts})
+    key = sim.start(policy=policy, select={"names": ["db", "mail"]}, reboot="always", rings=[{"concurrency": 2}])
+    sim.run(70)
+    sim.machines["db"].healthy = False
+    sim.run()
+    assert {name: target.state for name, target in sim.targets(key).items()} == {"db": state, "mail": "succeeded"}
+    probes = [job.order.request["probes"][1:] for job in sim.jobs if job.kind == "dry-run"]
+    assert probes == [[{"kind": "unit", "unit": "app.service"}]] * (3 if restarts else 0)
+
+
+@pytest.mark.parametrize(
+    ("named", "patched"), [("@auto", ["db", "mail", "wiki"]), ("nas", ["db", "mail", "test", "wiki"])]
+)
+def test_no_backup_is_made_for_nothing(sim: SimulatedFleet, named: str, patched: list[str]) -> None:
+    """Only db has updates, mail needs a reboot, and wiki gets a snapshot."""
+    rows = [storage("nas", 10, sim.now, id=node, scope="lab", cluster_pk="lab", node=node) for node in NODES]
+    sim.database.write_now(lambda tx: storage_store.put(tx, rows, []))
+    for name in ("test", "db", "mail"):
+        sim.report(name, body={"rootfs": "nas:100/vm-100-disk-0.raw,size=8G"})
+    for name in ("test", "mail", "wiki"):
+        sim.machines[name].packages = {}
+    sim.machines["mail"].reboot_required = True
+    policy, names = careful.policy({"backup_storage": named}), ["test", "db", "mail", "wiki"]
+    key = sim.start(policy=policy, select={"names": names}, reboot="if-required")
+    sim.run()
+    assert (sim.get(key).outcome, sorted(sim.begun()), sim.begun("reboot")) == ("ok", patched, ["mail"])

@@ -1,12 +1,13 @@
 """Probes: what cannot be told is not healthy, what was ill before is not blamed on the change."""
 
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from nanny_ops.machine.plan import Plan
-from nanny_ops.machine.procedure import probe
+from nanny_ops.machine.procedure import probe, probe_checks
 from nanny_ops.protocol.probe import Probe
 from tests.unit.machine.procedure.stage import UNIT, Play, ended
 
@@ -84,3 +85,15 @@ def test_a_machine_is_asked_inside_for_its_own_ports_alone(tmp_path: Path) -> No
     context = play.context()
     context.job = replace(context.job, guest="qemu")
     assert [one.healthy for one in probe.run_probes(context, "after")] == [True, False]
+
+
+@pytest.mark.process
+def test_the_report_names_the_running_services_that_are_enabled(tmp_path: Path) -> None:
+    states = {"app": "enabled", "db@main": "enabled-runtime", "uuidd": "indirect", "by-hand": "disabled"}
+    listed = "".join(f"{name}.service loaded active running It\n" for name in states)
+    shown = "\n".join(f"Id={name}.service\nUnitFileState={state}\n" for name, state in states.items())
+    systemctl = f"systemctl() {{ case $1 in list-units) printf '{listed}' ;; show) printf '{shown}' ;; esac; }}"
+    play = Play(tmp_path, Plan(probes=[SERVICES]))
+    play.target.serving = subprocess.check_output(["sh", "-c", systemctl + probe_checks.SERVING], text=True)
+    workflow = play.workflow()
+    assert workflow.report(workflow.run()).boot_services == ["app.service", "db@main.service"]

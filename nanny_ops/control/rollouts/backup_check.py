@@ -1,0 +1,26 @@
+"""A dry run before a patch that needs a backup, so that a guest without updates does not get one in every night.
+
+Unlike a snapshot, a backup is not removed when the patch has changed nothing. Only rollouts that leave the storage to
+the control plane do this: who names a storage may want the backup for its own sake.
+"""
+
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import backup_storage, forecast_protection
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.careful import ANY_STORAGE
+
+
+def applies(run: Run, target: Target, child: StoredOrder) -> bool:
+    """Return whether a target's patch would begin with a backup that it does not need without updates."""
+    policy = run.request.policy
+    if (policy.mode, policy.protect, policy.backup_storage) != ("apply", "prefer-snapshot", ANY_STORAGE):
+        return False
+    if policy.script_id or policy.hooks:  # they may have work that no list of packages shows
+        return False
+    guest = proxmox_store.known_guest(run.tx, target.scope, child.vmid) if child.vmid else None
+    if guest is None or not child.request_as(PatchSpec).backup_storage:
+        return False
+    return forecast_protection.of_disks(guest.body, backup_storage.on_node(run.tx, guest)).kind != "snapshot"
