@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.advisories import attention, metrics
+from nanny_ops.control.advisories import attention as cve_attention
+from nanny_ops.control.advisories import metrics as cve_metrics
 from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
@@ -43,7 +44,7 @@ def statuses(site: CveSite, *days: str, **settings: Any) -> dict[str, str]:
 
 
 def overdue(site: CveSite, **settings: Any) -> list[Any]:
-    return site.database.read_now(lambda tx: attention.load(tx, OPERATOR, Settings(**settings), site.now)).overdue
+    return site.database.read_now(lambda tx: cve_attention.load(tx, OPERATOR, Settings(**settings), site.now)).overdue
 
 
 def add_target(site: CveSite, *rules: str) -> None:
@@ -150,7 +151,7 @@ def test_a_new_exploited_hole_is_a_failure(exposed: CveSite) -> None:
 
 def test_metrics_count_only_what_is_known(site: CveSite) -> None:
     def scrape() -> str:
-        return site.database.read_now(lambda tx: metrics.exposition(tx, OPERATOR, Settings(), site.now)).decode()
+        return site.database.read_now(lambda tx: cve_metrics.exposition(tx, OPERATOR, Settings(), site.now)).decode()
 
     assert "nanny_cves_open{" not in scrape()
     assert 'nanny_cve_targets{coverage="unknown",team="default"} 4.0' in scrape()
