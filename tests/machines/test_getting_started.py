@@ -211,12 +211,15 @@ def test_the_same_command_upgrades_after_a_backup(site: Site) -> None:
     settings = site.inside("cat", "/etc/nanny-ops/control.toml")
     assert ('advisory_feeds = "off"' in settings, "backup_keep = 9  # mine" in settings) == (True, True)
     assert site.node.must("cat", "/etc/nanny-ops/policy.toml") == policy
-    assert [schedule["name"] for schedule in site.ask("schedule", "list")] == ["weekly"]
+    assert "weekly" in [schedule["name"] for schedule in site.ask("schedule", "list")]
     assert len(site.ask("agent", "list")) == len(site.testbed.machines)
 
 
 def test_the_forecast_follows_the_token_for_jobs(site: Site) -> None:
     """A schedule warns while the helper has no token, or one that may not make snapshots."""
+    site.inside("nanny-ops", "window", "add", "once", "--cron=0 2 1 1 *", "--duration=2h", "--time-zone=UTC")
+    terms = ("--window=once", f"--vmid={GOOD}", "--apply", "--protect=prefer-snapshot")  # without a backup in its place
+    site.inside("nanny-ops", "schedule", "add", "web", *terms)
     site.node.must("rm", JOB_TOKEN)
     site.node.must("systemctl", "stop", "nanny-agent-helper")
     site.node.must("systemctl", "restart", "nanny-agent")  # it would notice the loss only within an hour
@@ -227,7 +230,7 @@ def test_the_forecast_follows_the_token_for_jobs(site: Site) -> None:
 
 
 def await_warning(site: Site, warning: str) -> None:
-    change = f"pct exec {CONTAINER} -- nanny-ops schedule change weekly --reboot always"
+    change = f"pct exec {CONTAINER} -- nanny-ops schedule change web --reboot always"
     ends = time.monotonic() + REPORT  # on a busy machine the agent answers later than a request waits
     while warning not in " ".join((said := site.terminal.type(change)).split()):
         assert time.monotonic() < ends, said
