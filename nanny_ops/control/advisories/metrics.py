@@ -42,7 +42,8 @@ def exposition(tx: Tx, person: Person, settings: Settings, now: datetime) -> byt
                 gauges["cves_open"].labels(team, severity).set(
                     sum(row.severity == totals.RANKS[severity] for row in rows)
                 )
-            gauges["cves_exploited"].labels(team).set(sum(row.exploited for row in rows))
+            if (exploited := sum(row.exploited for row in rows)) or not advisory_query.exploited_problem(tx, now):
+                gauges["cves_exploited"].labels(team).set(exploited)
             gauges["cves_overdue"].labels(team).set(len(deadline.overdue(tx, member, settings, now)))
     for feed in advisory_query.feeds(tx, person, now):
         gauges["advisory_feed_current"].labels(feed.name).set(feed.state == "current")

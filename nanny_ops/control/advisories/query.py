@@ -10,6 +10,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import acceptance, component, matching, target, totals
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.feeds import content as feed_content
+from nanny_ops.control.advisories.feeds import kev
 from nanny_ops.control.advisories.feeds.content import SEVERITIES, Facts
 from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.advisories.store import acceptance_store, exposure_store, feed_store
@@ -51,6 +52,11 @@ def coverage(tx: Tx, person: Person, now: datetime) -> CveCoverage:
         if name in counts:
             warnings.append(sentence.format(counted(counts[name], "host or guest", "hosts and guests")))
     return CveCoverage(targets=counts, warnings=warnings)
+
+
+def exploited_problem(tx: Tx, now: datetime) -> str:
+    """Return a sentence if the list of exploited holes is missing or stale, so that a count of 0 says nothing."""
+    return target.problem_of(kev.FEED, feed_store.every(tx), now)
 
 
 def feeds(tx: Tx, person: Person, now: datetime) -> list[AdvisoryFeed]:

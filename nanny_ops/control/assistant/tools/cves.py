@@ -64,11 +64,14 @@ def _named(view: FleetView, args: CveCheck, targets: Sequence[Target], names: Se
 
 def _any(view: FleetView, args: CveCheck, targets: Sequence[Target]) -> ToolResult:
     matched = exposure_store.targets(view.tx, view.person.teams)
+    problem = advisory_query.exploited_problem(view.tx, view.now) if args.exploited else ""
+    if problem and not any(row.exploited for row in matched.values()):
+        return insufficient(problem.replace("The", "the", 1), SOURCE)
     verdicts: list[Verdict] = []
     for target in targets:
         row = matched.get(_key(target))
         number = row and (row.exploited if args.exploited else row.open)
-        holds = True if number else False if row and row.coverage == "covered" else None
+        holds = True if number else False if row and row.coverage == "covered" and not problem else None
         verdicts.append((target, holds, {"open": row.open, "exploited": row.exploited} if row else {}))
     verdicts.sort(key=lambda verdict: (-verdict[2].get("exploited", 0), -verdict[2].get("open", 0)))
     subject = "exploited CVEs" if args.exploited else "CVEs that can be fixed or are exploited"

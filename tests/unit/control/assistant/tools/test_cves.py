@@ -1,11 +1,12 @@
 import io
 
+from nanny_ops.control.advisories import metrics as cve_metrics
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Delivery, Refresher
 from nanny_ops.control.patching import update_supply
 from tests.fakes import advisory_feeds as feeds
-from tests.unit.control.advisories.site import A, B, package, put_packages
+from tests.unit.control.advisories.site import OPERATOR, A, B, package, put_packages
 from tests.unit.control.assistant.site import Site
 
 
@@ -33,6 +34,17 @@ async def test_a_cve_is_looked_up_and_the_unknown_are_named(site: Site) -> None:
         ("are we affected by DSA-1234-1?", "I cannot look up DSA-1234-1"),
     ):
         assert part in await site.answer(question), question
+
+
+async def test_without_the_list_of_exploited_holes_nobody_is_free_of_them(site: Site) -> None:
+    check(site)
+    content = io.BytesIO(feeds.debian({"openssl": {A: feeds.fixed("3.0.2-1")}}))
+    refresher = Refresher(site.database, site.settings, lambda: site.now)
+    await refresher.take(feed_catalogue.named("debian"), content, Delivery(source="t", fetched_at=site.now))
+    await Matcher(site.database, update_supply, lambda: site.now).run()
+    assert site.call("cve_exposure", exploited=True).status == "insufficient_data"
+    text = site.database.read_now(lambda tx: cve_metrics.exposition(tx, OPERATOR, site.settings, site.now))
+    assert (b"nanny_cves_open{" in text, b"nanny_cves_exploited{" in text) == (True, False)
 
 
 async def test_a_package_without_an_update_is_found_where_it_is_installed(site: Site) -> None:
