@@ -16,6 +16,7 @@ from nanny_ops.protocol import schedule as wire
 from nanny_ops.protocol.plural import counted
 
 OPEN_NOW = "The window is open now, so the work begins at once."
+PASSED = "This time has already passed, so nothing begins now; 'nanny-ops schedule run' or Run now starts it at once."
 
 
 def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:

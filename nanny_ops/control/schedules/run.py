@@ -19,6 +19,9 @@ SCHEDULES = definition.Definitions("schedule", schedule_store.find, reserved=("c
 #: Maximum occurrences recorded after an outage.
 MAX_MISSED = 100
 MISSED = "No control plane ran while the window was open, or the clock jumped over it."
+#: A time that has passed by less than this when it is set means now.
+JUST_NOW = timedelta(minutes=5)
+PASSED = "Its time had already passed when it was set; run the schedule to start now."
 
 
 def advance_due(tx: Tx, now: datetime) -> None:
@@ -42,14 +45,24 @@ def postpone(tx: Tx, key: str, now: datetime) -> None:
         schedule_store.change(tx, schedule, due_at=now + timedelta(minutes=1), checked_at=now)
 
 
-def advance(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
-    """Advance a schedule to the current time, with its team locked; idempotent."""
+def has_passed(current: Span | None, now: datetime) -> bool:
+    """Return whether a time that is set now is too late for the open occurrence.
+
+    Whoever chooses "sat 02:00" on Saturday at five means next week, and does not expect reboots at breakfast.
+    """
+    return current is not None and now - current.start > JUST_NOW
+
+
+def advance(tx: Tx, schedule: Schedule, now: datetime, *, sets_time: bool = False) -> Schedule:
+    """Advance a schedule to the current time, with its team locked; idempotent. ``sets_time``: a request has one."""
     occurrences = occurrence.load(tx, schedule.window_id)
     current = occurrences.current(now)
     if schedule.checked_at > now + schedule_store.SKEW:
         schedule_run_store.remove_future(tx, schedule.id, now)
     _follow_window(tx, schedule, current, now)
     schedule = _record_missed(tx, schedule, occurrences, current, now)
+    if current and sets_time and has_passed(current, now) and _is_undecided(tx, schedule, current, now):
+        _record(tx, schedule, new_run(schedule, current, "skipped", PASSED), now)
     if current is not None and _is_undecided(tx, schedule, current, now):
         # An edit may have moved the occurrence that was to be skipped to now.
         moved = schedule.skip_at is not None and schedule.skip_at > now and not schedule_span.is_paused(schedule, now)

@@ -72,13 +72,13 @@ def create(
     checked: int | None = None,
     night: Occurrences | None = None,
 ) -> Schedule:
-    """Store a schedule and its own window; it runs at once if its window is open. Raises as :func:`draft` does."""
+    """Store a schedule and its own window; it runs at once if a shared window is open. Raises as :func:`draft` does."""
     if night is not None:
         request, checked = replace(request, window=own_window.save(tx, person, None, night, now)), None
     schedule, _ = draft(tx, person, "", request, now, checked)
     schedule_store.add(tx, schedule)
     SCHEDULES.log(tx, schedule, "create", "created", now, mode=request.policy.mode)
-    return advance(tx, schedule, now)
+    return advance(tx, schedule, now, sets_time=night is not None)
 
 
 def change(
@@ -96,11 +96,11 @@ def change(
         request, checked = replace(request, window=own_window.save(tx, person, old, night, now)), None
     new, _ = draft(tx, person, old.id, request, now, checked)
     if not (fields := definition.changed_fields(old.request, new.request)):
-        return old if night is None else advance(tx, old, now)
+        return old if night is None else advance(tx, old, now, sets_time=True)
     new = schedule_store.change(tx, old, **vars(replace(new, prepared_for=None)))
     work.withdraw_unstarted(tx, new, now)
     SCHEDULES.log(tx, new, "change", "changed", now, fields=fields)
-    return advance(tx, new, now)
+    return advance(tx, new, now, sets_time=night is not None)
 
 
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:

@@ -72,7 +72,7 @@ def test_one_task_gives_a_careful_night(ansible: Ansible, host: dict[str, Any]) 
     run = ansible.play(
         [
             task("checked", "schedule", check=True, **night),
-            task("open", "schedule", **night | {"time": "*:00", "paused": True}) | FAILS,
+            task("open", "schedule", **night | {"time": "* * * * *", "paused": True}) | FAILS,
             task("made", "schedule", **night),
             task("kept", "schedule", **night),
             task("longer", "schedule", check=False, **night, duration_seconds=18_000),

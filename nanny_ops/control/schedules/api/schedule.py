@@ -22,7 +22,7 @@ from nanny_ops.control.patching import options
 from nanny_ops.control.schedules import calendar, own_window, schedule_service
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import view as schedule_view
-from nanny_ops.control.schedules.run import SCHEDULES
+from nanny_ops.control.schedules.run import SCHEDULES, has_passed
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.api import Key, Named, read_definition
@@ -136,7 +136,7 @@ async def subscriber(request: Request) -> Person:
 async def create_schedule(
     body: Definition, person: AsPerson, control: Control, response: Response, dry: Dry = False
 ) -> Schedule:
-    """Create a schedule, which runs at once if its window is open; needs the role operator."""
+    """Create a schedule, which runs at once if it names a window that is open; needs the role operator."""
     request, night, shown, checked = await _check(control, person, "", body, dry=dry)
     if dry:
         response.status_code = 200
@@ -269,7 +269,7 @@ async def _check(control: State, person: Person, key: str, body: ScheduleDefinit
 
     def check(tx: Tx) -> Checked:
         schedule, revision = schedule_service.draft(tx, person, key, request, control.clock(), night=night)
-        shown = _forecast(tx, schedule, control, preview=dry or bool(body.time or body.careful))
+        shown = _forecast(tx, schedule, control, preview=dry or bool(body.time or body.careful), night=night)
         doubts = window_service.preview(night, control.clock(), 1).warnings if night else []
         return Checked(request, night, replace(shown, warnings=[*doubts, *(shown.warnings or ())]), revision)
 
@@ -303,12 +303,18 @@ async def _read_time(control: State, person: Person, key: str, body: ScheduleDef
         raise ValidationFailed(f"time: {error.message.removeprefix('cron: ')}", field="time") from None
 
 
-def _forecast(tx: Tx, schedule: schedule_store.Schedule, control: State, *, preview: bool) -> Schedule:
+def _forecast(
+    tx: Tx, schedule: schedule_store.Schedule, control: State, *, preview: bool, night: Occurrences | None = None
+) -> Schedule:
     now = control.clock()
     shown = schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, now), now)
     if not preview:
         return shown
-    return replace(shown, preview=[*schedule_preview.describe(tx, schedule, shown, now), _report(tx, shown.team_id)])
+    lines = []
+    if night and shown.starts_now and has_passed(night.current(now), now):
+        shown, lines = replace(shown, starts_now=False), [schedule_preview.PASSED]
+    lines += schedule_preview.describe(tx, schedule, shown, now)
+    return replace(shown, preview=[*lines, _report(tx, shown.team_id)])
 
 
 def _report(tx: Tx, team_id: str) -> str:

@@ -3,7 +3,7 @@
 import re
 import shlex
 from collections.abc import Callable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
@@ -88,11 +88,27 @@ def test_options_win_and_a_window_keeps_the_old_defaults(run: Run, fleet: TestCl
     assert "uses the window 'a' too" in str(run("change a --time 'sun 03:00'").exception)
 
 
-def test_a_change_of_the_time_keeps_the_rest(run: Run, fleet: TestClient) -> None:
+@pytest.mark.parametrize(
+    "lines", [["add weekly {}"], ["add weekly sun 02:00 --time-zone UTC", "change weekly --time '{}'"]]
+)
+def test_a_time_that_has_passed_starts_nothing(run: Run, fleet: TestClient, now: datetime, lines: list[str]) -> None:
+    *before, line = (line.format(f"{now - timedelta(hours=1):%a %H:%M}") for line in lines)
+    for earlier in before:
+        run(earlier)
+    said = run(f"{line} --time-zone UTC --preview").stdout
+    assert ("has already passed" in said, "begins at once" in said) == (True, False)
+    run(f"{line} --time-zone UTC")
+    run("change weekly --reboot never")
+    assert (stored(fleet, "weekly")["last_run"]["state"], fleet.get("/api/rollouts").json()["total"]) == ("skipped", 0)
+    run("run weekly")
+    assert fleet.get("/api/rollouts").json()["total"] == 1
+
+
+def test_a_change_of_the_time_keeps_the_rest(run: Run, fleet: TestClient, now: datetime) -> None:
     run("add weekly sun 02:00 --duration 2h --time-zone UTC --reboot never")
-    assert "begins at once" in run("change weekly --time 'sat 01:00' --preview").stdout
+    assert "begins at once" in run(f"change weekly --time 'sat {now:%H:%M}' --preview").stdout
     assert stored(fleet, "weekly")["time"] == "sun 02:00"
-    run("change weekly --time 'sat 01:00' --vmid 110")  # open now: it must not start with the old selection
+    run(f"change weekly --time 'sat {now:%H:%M}' --vmid 110")  # open now: it must not start with the old selection
     changed, (rollout,) = stored(fleet, "weekly"), fleet.get("/api/rollouts").json()["items"]
     assert (changed["duration_seconds"], changed["time_zone"], changed["reboot"]) == (7200, "UTC", "never")
     assert rollout["counts"] == {"pending": 1}

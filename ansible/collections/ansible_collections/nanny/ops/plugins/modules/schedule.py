@@ -11,7 +11,7 @@ module: schedule
 short_description: Manage patch schedules
 version_added: 0.2.0
 description:
-  - A schedule starts a rollout or a node maintenance each time its window opens, and at once if it is open.
+  - A schedule starts a rollout or a node maintenance each time its window opens, and at once if O(window) is open.
   - The task describes the whole schedule; an option that is left out returns to its default, except O(paused).
 author:
   - The authors of nanny-ops (@nanny-ops)
