@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.advisories import rollback as advisory_rollback
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -76,7 +77,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         return Draft(target=target.name, vmid=guest.vmid, spec=spec)
 
     def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:
-        """Forget the guest's last check, which makes its updates and packages unknown and a new check due."""
+        """Forget the guest's last check, which makes its updates and fixes unknown and a new check due."""
         del result
         if order.outcome not in (*DONE, *DOUBTFUL):
             return
@@ -85,6 +86,8 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             body = {**kept.body, fleet_installed.KEY: None, "services": []}
             patch_status_store.put(tx, replace(kept, looked_at=None, tried_at=None, trouble=UNCHECKED, body=body))
         row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
+        if row is not None:
+            advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None and row.state in snapshot_store.MANAGED_STATES:
             snapshot.mark(tx, row, "rolled_back", now)
 

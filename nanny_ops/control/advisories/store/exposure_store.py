@@ -174,6 +174,17 @@ def open_to(tx: Tx, teams: Collection[str], cve: str) -> list[Exposure]:
     return _exposures(tx, (exposures.c.cve == cve) & exposures.c.team_id.in_(teams) & _OPEN)
 
 
+def of_place(tx: Tx, scope: str, target: str, since: datetime) -> list[Exposure]:
+    """Return the exposures of a target that are open or were closed since a time."""
+    is_here = (exposures.c.scope == scope) & (exposures.c.target == target)
+    return _exposures(tx, is_here & (_OPEN | (exposures.c.closed_at >= since)))
+
+
+def make_due(tx: Tx, scope: str, target: str) -> None:
+    """Have a target matched again, and its history compared with the result."""
+    tx.connection.execute(update(cve_targets).filter_by(scope=scope, target=target).values(basis="", outcome=""))
+
+
 def is_waiting(tx: Tx, scope: str, target: str, cve: str) -> bool:
     """Return whether a target has the fix of a CVE installed, and still runs the old code."""
     chosen = (exposures.c.cve == cve) & _OPEN & (exposures.c.state == "not_running")

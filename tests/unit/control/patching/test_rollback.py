@@ -1,12 +1,13 @@
 """Orders to roll a guest back: by the API and in the console."""
 
 import html
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.machine.policy import Policy, report
@@ -49,6 +50,26 @@ def test_afterwards_the_guest_is_not_up_to_date(fleet: TestClient, preview: str)
     assert updates() == "up_to_date"
     assert fleet.post(f"/api/orders/{order['id']}/result", json={"outcome": "ok"}).is_success
     assert (updates(), fleet.get(preview.removesuffix("/rollback")).json()["state"]) == ("unknown", "rolled_back")
+
+
+@pytest.mark.parametrize(("outcome", "reopened"), [("ok", ["CVE-2099-0002"]), ("blocked", [])])
+def test_afterwards_the_fixes_since_the_snapshot_are_open_again(
+    fleet: TestClient, preview: str, now: datetime, outcome: str, reopened: list[str]
+) -> None:
+    known, place = now - timedelta(days=9), (TEAM, "c1", "lxc:100", "guest-100", "web1")
+    holes = [
+        exposure_store.Exposure(
+            None, *place, cve, "nginx", "1", "2", "high", False, "fix_available", "", known, known, at, "p", at, "fixed"
+        )
+        for cve, at in (("CVE-2099-0001", now - timedelta(days=1)), ("CVE-2099-0002", now))
+    ]
+    change(fleet, lambda tx: exposure_store.save(tx, holes))
+    order = fleet.post("/api/orders", json=ORDER).json()
+    assert fleet.post(f"/api/orders/{order['id']}/result", json={"outcome": outcome}).is_success
+    records = fleet.get("/api/cve-report").json()["records"]
+    assert [(one["cve"], one["fixable_at"], one["installed_at"]) for one in records if one["status"] == "open"] == [
+        (cve, stamp(known), None) for cve in reopened
+    ]
 
 
 @pytest.mark.parametrize("fields", [{"snapshot": "before-upgrade"}, {"vmid": 102}, {"vmid": ""}, {"vmid": " "}])
