@@ -11,10 +11,10 @@ from sqlalchemy import ColumnElement, func, select
 from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.control.db.tables.rollout import rollouts
+from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.protocol.operation import OPEN, Status
+from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
 State = Literal["", "open", "failed", "completed"]
 STATUSES = {"open": OPEN, "failed": {Status.FAILED, Status.EXPIRED}, "completed": {Status.COMPLETED}}
@@ -79,12 +79,30 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
     failed = select(operations.c.id).where(
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )
-    chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated
+    chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated & ~_is_told_by_its_orders()
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)
     )
     found = [StoredOrder(**row._mapping) for row in rows]
     return found, total_of(tx, operations, chosen, len(found), limit, 0)
+
+
+def _is_told_by_its_orders() -> ColumnElement[bool]:
+    """Return the condition for a rollout that went to its end, and whose failures are all those of its orders."""
+    child, target = operations.alias(), rollout_targets.c
+    failed_order = select(child.c.id).where(
+        child.c.parent_id == target.operation_id,
+        (child.c.target == target.target) | (target.target == "host:" + child.c.agent_id) & child.c.vmid.is_(None),
+        child.c.status.in_(STATUSES["failed"]),
+        child.c.outcome == target.outcome,
+    )
+    other = select(target.position).where(
+        target.operation_id == operations.c.id,
+        target.state.in_(("failed", "missed")),
+        ~failed_order.correlate(rollout_targets).exists(),
+    )
+    is_partial = (operations.c.kind == "rollout") & operations.c.outcome.is_not_distinct_from(Outcome.PARTIAL.value)
+    return is_partial & ~other.correlate(operations).exists()
 
 
 def count_by_status(tx: Tx, wanted: Filter) -> dict[str, int]:

@@ -52,7 +52,8 @@ def find(
 
 def _summary(name: str, found: InstalledSearch) -> str:
     if not found.versions:
-        return f"No target whose packages are known has '{name}'."
+        hint = f" The name must match as a whole; '*{name}*' finds a part of it." * ("*" not in name)
+        return f"No target whose packages are known has '{name}'.{hint}"
     versions = ", ".join(f"{version} on {counted(number, 'target')}" for version, number in found.versions.items())
     cut = f" Only {len(found.items)} of {found.total} are listed; see --limit." * (len(found.items) < found.total)
     return f"\nVersions: {versions}.{cut}"

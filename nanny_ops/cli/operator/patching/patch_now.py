@@ -81,7 +81,10 @@ def _plan(client: Client, request: dict[str, Any]) -> RolloutPlan:
     except ValidationFailed as error:
         if error.details.get("field") != "select":
             raise
-        raise Conflict(error.message.partition("change the selection. ")[2] or error.message) from error
+        why = error.message.partition("change the selection. ")[2] or error.message
+        # The reason names a field of the API, for which this command has no option.
+        fact, field, _ = why.partition("with start_stopped")
+        raise Conflict(f"{fact}start it, or use 'nanny-ops patch run --start-stopped'." if field else why) from error
     if sum(len(ring.targets) for ring in plan.rings) > 1:
         raise Conflict("Several nodes of this name have such a guest; use 'nanny-ops patch run' with --agent.")
     return plan

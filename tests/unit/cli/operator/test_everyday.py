@@ -107,7 +107,7 @@ def test_what_is_not_rebooted(sim: SimulatedFleet, line: str, kind: str) -> None
     ("line", "kind", "said"),
     [
         ("patch 999", NotFound, "no guest or host '999'"),
-        ("patch db1", Conflict, "db1 is left out"),
+        ("patch db1", Conflict, "start it, or use 'nanny-ops patch run --start-stopped'"),
         ("patch far", Conflict, "pve3"),
         ("patch lsit", SettingsError, "Did you mean 'list'?"),
         ("reboot cancle", SettingsError, "Did you mean 'cancel'?"),
@@ -143,6 +143,19 @@ def test_status_says_what_the_console_says(fleet: TestClient, sim: SimulatedFlee
     assert [title for title in titles if title not in page or title not in shown] == []
     assert " of 3 healthy" in shown
     assert "'nanny-ops schedule add'" in shown
+
+
+def test_status_names_a_failure_once_and_until_it_is_repaired(sim: SimulatedFleet) -> None:
+    def about_wiki() -> list[str]:
+        titles = (item["title"] for item in json.loads(run("status --json").stdout)["attention"])
+        return [title for title in titles if "wiki" in title or "Rollout" in title]
+
+    sim.machines["wiki"].outcome = "rolled_back"
+    run("patch wiki --yes")
+    assert about_wiki() == ["Patch of wiki: rolled back"]
+    sim.machines["wiki"].outcome = "ok"
+    run("patch wiki --yes")
+    assert about_wiki() == []
 
 
 def test_status_names_the_next_night(fleet: TestClient) -> None:
