@@ -100,7 +100,7 @@ NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for
 EVERYDAY: dict[str, dict[str, str]] = {
     "Look": {
         "status": "What needs attention, and the next night.",
-        "report": "What the last patch night has done.",
+        "report": "What the last night or patch has done.",
         "updates": "Pending updates of hosts and guests.",
         "cve": "Known holes, the most urgent first.",
         "guest list": "Containers and virtual machines.",

@@ -81,10 +81,6 @@ def add(
     """Add a mail address (report, failures), or a URL that is asked for (failures)."""
     if "://" in name:
         raise SettingsError("Give a name, such as on-call; the URL is asked for, or read from --url-file.")
-    if "@" in name and not mail:
-        raise SettingsError(
-            f"Give a name, and the address as an option: 'nanny-ops notification add me --mail {name}'."
-        )
     account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
     url = _url(account, password_file, url_file) or _read(Path("-"), "URL")
     body = {"name": name, **({"rules": MAIL_RULES} if mail else {}), **_fields(url, secret_file, rules, events)}
@@ -214,7 +210,8 @@ def _read(path: Path, label: str) -> str:
         except ValueError as error:
             raise SettingsError(f"{path}: {error}.") from None
     if not value.strip():
-        raise SettingsError(f"{label} is empty; give it on standard input or with {option}.")
+        mail = " For mail, give --mail ADDRESS instead." * (label == "URL")
+        raise SettingsError(f"{label} is empty; give it on standard input or with {option}.{mail}")
     return value
 
 
