@@ -161,5 +161,6 @@ def test_the_api_the_command_and_the_console_find_a_package(
 
     transport = httpx.MockTransport(answer)
     monkeypatch.setattr(package_command, "connect", lambda: Client("http://127.0.0.1", transport=transport))
+    assert "'*ssl*' finds a part" in CliRunner().invoke(package_command.app, ["find", "ssl"]).output
     said = CliRunner().invoke(package_command.app, ["find", "openssl"]).output
     assert all(text in said for text in ("web1", "Versions: 3.0.1-1+b1 on 1 target.", "targets are unknown: ")), said

@@ -45,7 +45,7 @@ def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
     preview = send(console, **FORM | {"step": "preview", "except_tags": ""}).text
     for words in (
         "Saturday, 2026-02-14, from 02:30 to 06:30 (Europe/Berlin)",
-        "as the canary: web1",
+        "To patch: web1",
         "Left out: web2.",
     ):
         assert words in preview
