@@ -196,16 +196,18 @@ def test_signing_out_on_a_phone_empties_the_other_tab(plane: Server, open_consol
 
 
 def fill_fleet(api: httpx.Client, reporter: Reporter, agent_id: str) -> list[str]:
-    """Report and order with hostile texts; return orders whose pages differ from the first that a link leads to."""
+    """Report and order with hostile texts; return pages that differ from the first that a link leads to."""
     name = HOSTILE[:255]
     reporter.report(now(), 2, HOSTILE, quorate=0)
     batch = api.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()
     good, bad = (target["operation_id"] for target in batch["targets"])
     report = {"left": [{"name": name, "why": name[:64]}], "steps": [{"name": name[:64], "started_at": "x"}]}
+    rows = [f"{package} {'9' * 200} amd64 - - - {name}" for package in ("openssl", "openssl" + name.replace(" ", ""))]
+    report["installed"] = {"digest": "d", "count": len(rows), "rows": rows}
     reporter.finish(good, name, output=HOSTILE, report=report | {"system": {"id": name, "name": name}})
     reporter.finish(bad, success=False, outcome="script_failed", reason=HOSTILE[:4096])
     api.post("/api/investigations", json={"agent_id": agent_id, "issue": HOSTILE[:2000]}).raise_for_status()
-    return [f"/console/orders/{key}" for key in (good, bad)]
+    return [*(f"/console/orders/{key}" for key in (good, bad)), "/console/updates/installed?name=openssl*"]
 
 
 def fill_definitions(api: httpx.Client) -> None:
@@ -251,11 +253,11 @@ def test_hostile_texts_change_no_page_even_without_the_csp(plane: Server, open_c
         user = admin.get("/api/users", params={"email": email(STRANGER)}).json()["items"][0]
         admin.patch(f"/api/users/{user['id']}", json={"role": "admin", "team_id": "team-other"}).raise_for_status()
     with sign_in(plane, STRANGER) as api, (agent := enrol_by(plane, api, HOSTILE[:255])).client:
-        orders = fill_fleet(api, Reporter(agent.client, HOSTILE[:255], MARKUP), agent.id)
+        more = fill_fleet(api, Reporter(agent.client, HOSTILE[:255], MARKUP), agent.id)
         fill_definitions(api)
     page = open_console(plane.url, email(STRANGER), bypass_csp=True)
     found = crawl(page)
-    paths = [*(path for route, path in found.items() if route not in WITHOUT_TEXTS), *orders]
+    paths = [*(path for route, path in found.items() if route not in WITHOUT_TEXTS), *more]
     unreached = {route.path for route in PAGES} - found.keys() - NOT_FILLED
     assert [*unreached, *(f"{path}: {flaw}" for path in paths for flaw in flaws(page, path))] == []
     page.keyboard.press("Control+k")
