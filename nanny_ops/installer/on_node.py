@@ -11,7 +11,7 @@ from nanny_ops.installer.host import Host
 from nanny_ops.installer.on_machine import ask_email
 from nanny_ops.installer.options import LEVELS, OF_CONTAINER, Options
 from nanny_ops.installer.proxmox import DISK, Network, Node
-from nanny_ops.installer.terminal import Terminal
+from nanny_ops.installer.terminal import Terminal, yes_or_no
 
 #: The identity of a registered agent, and what its node allows.
 IDENTITY, POLICY = "/var/lib/nannyagent/token.json", "/etc/nanny-ops/policy.toml"
@@ -42,7 +42,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
         if not wanted.no_join and _belongs_elsewhere(host, plane, installed):
             terminal.say("This node has joined another control plane, and stays there. The join line would move it.")
         elif not wanted.no_join:
-            _join(node, line, wanted.allow, terminal)
+            _join(node, line, wanted, terminal)
     finally:  # the password must be shown whatever becomes of the nodes
         _show(installed, vmid, planned, line, terminal)
 
@@ -114,6 +114,10 @@ def _resume(node: Node, vmid: int, wanted: Options, terminal: Terminal) -> Optio
     plane = ControlPlane(node.host.inside(vmid))
     if not wanted.email and plane.needs_admin():
         wanted = replace(wanted, email=ask_email(terminal, node.root_email()))
+    if not (wanted.no_join or wanted.yes or wanted.allow or node.host.succeeds("test", "-e", IDENTITY)):
+        question = f"This node has not joined. Install the agent on {', '.join(node.names)}"
+        joins = terminal.ask(question, "yes" if terminal.asks else "no", yes_or_no, "--no-join")
+        wanted = replace(wanted, no_join=not joins)
     return wanted if node.host.succeeds("test", "-e", POLICY) else _with_level(wanted, terminal)
 
 
@@ -124,13 +128,15 @@ def _belongs_elsewhere(host: Host, plane: ControlPlane, installed: Installed) ->
     return host.read(AGENT_CA).strip() != plane.host.read(f"{TLS}/ca.pem").strip()
 
 
-def _join(node: Node, line: str, allow: str, terminal: Terminal) -> None:
+def _join(node: Node, line: str, wanted: Options, terminal: Terminal) -> None:
     terminal.say(f"Joining {', '.join(node.names)}.\n")
-    flags = f"--yes --allow {allow}" if allow else "--yes"
-    if not node.host.follow(f"{line} {flags}", terminal.say):
+    given = (f" --allow {wanted.allow}" if wanted.allow else "") + (" --auditor-only" if wanted.auditor_only else "")
+    # That option takes no role away; with it, an upgrade grants none that the owner has withheld.
+    is_upgrade = not wanted.auditor_only and node.host.succeeds("test", "-e", IDENTITY)
+    if not node.host.follow(f"{line} --yes{given}{' --auditor-only' if is_upgrade else ''}", terminal.say):
         raise MachineError(
             "The control plane runs, but not every node has joined and is healthy; the reason is above. "
-            f"Remove it and run './run install{f' --allow {allow}' if allow else ''}' again."
+            f"Remove it and run './run install{given}' again."
         )
 
 

@@ -33,6 +33,7 @@ class Options:
     advisories: bool | None = None
     here: bool = False
     allow: str = ""
+    auditor_only: bool = False
     no_join: bool = False
     vmid: int = 0
     storage: str = ""
@@ -57,9 +58,10 @@ def parse(argv: Sequence[str], stdin: TextIO) -> Options:
     for name, low, high in (("port", 1024, 65535), ("vmid", 100, 999_999_999), ("vlan", 1, 4094)):
         if not low <= values.get(name, low) <= high:
             raise SettingsError(f"--{name} is a number from {low} to {high}.")
-    if values.get("allow") and values.get("no_join"):
-        raise SettingsError("--allow is for the nodes that join; leave it or --no-join out.")
-    return Options(**values)
+    wanted = Options(**values)
+    if wanted.no_join and (unused := wanted.given("allow", "auditor_only")):
+        raise SettingsError(f"{unused} is for the nodes that join; leave it or --no-join out.")
+    return wanted
 
 
 def email(text: str) -> str:
@@ -104,6 +106,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--advisories", action=argparse.BooleanOptionalAction, help="Download security advisories; by default yes.")
     add = parser.add_argument_group("on a node of Proxmox VE").add_argument
     add("--allow", type=level, metavar="|".join(LEVELS), help=f"What the nodes allow: {', '.join(LEVELS.values())}.")
+    add("--auditor-only", action="store_true", help="Give the agents' own API tokens only the role PVEAuditor.")
     add("--no-join", action="store_true", help="Only print the join line.")
     add("--here", action="store_true", help="Install on the node itself, without a container.")
     add("--vmid", type=int, help="Id of the container; by default the next free one.")

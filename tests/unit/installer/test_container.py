@@ -3,7 +3,7 @@
 import os
 import signal
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -175,3 +175,39 @@ def test_a_strict_umask_is_not_passed_on(monkeypatch: pytest.MonkeyPatch) -> Non
     finally:
         used = os.umask(before)
     assert used == 0o022
+
+
+@dataclass(frozen=True)
+class Upgraded(Host):
+    """A node with these files, whose control plane has an admin; it keeps the join lines that it is given."""
+
+    files: tuple[str, ...] = ()
+    lines: list[str] = field(default_factory=list)
+
+    def succeeds(self, *argv: str) -> bool:
+        return argv[-1] in self.files
+
+    def follow(self, script: str, _show: object) -> bool:
+        self.lines.append(script)
+        return True
+
+
+@pytest.mark.parametrize(
+    ("files", "given", "flags"),
+    [
+        ((), {}, None),
+        ((), {"yes": True}, "--yes --allow guests"),
+        ((), {"allow": "report", "auditor_only": True}, "--yes --allow report --auditor-only"),
+        ((on_node.IDENTITY, on_node.POLICY), {}, "--yes --auditor-only"),
+    ],
+)
+def test_an_upgrade_neither_joins_nor_grants_unasked(
+    files: tuple[str, ...], given: dict[str, Any], flags: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(container, "start", lambda *_: None)
+    host, terminal = Upgraded({}, files=files), Terminal(False)
+    node = Pretended(host, asking("8.4"))
+    wanted = on_node._resume(node, 100, Options(Path(), email="you@example.com", **given), terminal)
+    if not wanted.no_join:
+        on_node._join(node, "LINE", wanted, terminal)
+    assert host.lines == ([f"LINE {flags}"] if flags else [])
