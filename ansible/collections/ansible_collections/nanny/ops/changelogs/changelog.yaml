@@ -140,7 +140,11 @@ releases:
       - package_exception, patch - packages can be named by patterns.
       - schedule - new option ``allow_quorum_loss``, and warnings about what will not
         work.
+      - schedule - new options ``time`` and ``careful`` add a patch night with the
+        careful defaults in one task.
+      - patch, rollout, schedule - new options restart stale services, and keep later
+        rings to the canary's versions.
       - window - ``cron`` takes the schedules of Proxmox VE, and doubtful rules get
         a warning.
-      release_summary: Warnings about what will not work, and patterns for holds.
+      release_summary: Careful patch nights, CVEs, and warnings about what will not work.
     release_date: '2026-12-27'
