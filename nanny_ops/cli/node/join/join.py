@@ -32,7 +32,8 @@ HELPER_SOCKET = "/run/nanny-agent-helper.socket"
 #: The oldest Proxmox VE whose privileges are known here, and whose Debian has a Python for the agent.
 OLDEST = 8
 DETAILS = (
-    "Proxmox VE shows backups and guest agents only to a token that could also change them.\n"
+    "Proxmox VE shows backups and guest agents only to a token that could also use them: restore a guest,\n"
+    "and on Proxmox VE 8 run commands in virtual machines.\n"
     "With --auditor-only the agent's own token gets no such privilege, and these details stay unknown."
 )
 NO_AGENT = "echo It has no agent yet: run the join line with --cluster. >&2; exit 1"
