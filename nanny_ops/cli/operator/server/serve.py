@@ -19,7 +19,6 @@ from nanny_ops.cli.operator.server.serve_http import HttpProtocol
 from nanny_ops.cli.operator.server.serve_socket import SocketProtocol
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.terminal.text_input import read_bytes
-from nanny_ops.control.app import configure_logging, create_app
 from nanny_ops.control.settings import Settings, is_loopback
 from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import NannyError, SettingsError
@@ -32,6 +31,8 @@ GRACE = 20
 #: Seconds that a connection without a request stays open: longer than proxies keep one (nginx 60, Caddy 120), since a
 #: request sent while its connection closes is lost.
 IDLE = 150
+#: Connections that wait to be accepted: the agents of a fleet all return after a restart.
+BACKLOG = 4096
 #: Bytes of a client's WebSocket message, unless max_message_length needs more.
 SOCKET_MESSAGE_CAP = 64 * 1024
 
@@ -62,11 +63,14 @@ def serve(
             "log. Name its address in trusted_proxies.\n"
         )
     check_certificate(settings.tls_cert, settings.tls_key)
-    configure_logging(settings)
     allow_open_files()
     listener = bind(settings)
     settings = settings.model_copy(update={"port": listener.getsockname()[1]})
     sys.stderr.write(f"nanny-ops listens on {settings.host} port {settings.port}\n")
+    # The import takes seconds, in which clients that start with the control plane wait instead of being refused.
+    from nanny_ops.control.app import configure_logging, create_app
+
+    configure_logging(settings)
     app = create_app(settings)
     loaded = load_tls(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
     Server(loaded).run(sockets=[listener])
@@ -169,6 +173,7 @@ def bind(settings: Settings) -> socket.socket:
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
         listener.bind((settings.host, settings.port))
+        listener.listen(BACKLOG)
     except OSError as error:
         listener.close()
         raise SettingsError(f"Cannot listen on {settings.host} port {settings.port}: {error.strerror}.") from error
@@ -193,7 +198,7 @@ def uvicorn_config(app: FastAPI, settings: Settings) -> uvicorn.Config:
         ws=cast("type[asyncio.Protocol]", partial(_socket_protocol, settings)),
         ws_ping_interval=None,  # the application sends pings, which scripts in browsers can see
         ws_per_message_deflate=False,  # its buffers would be most of a connection's memory
-        backlog=4096,
+        backlog=BACKLOG,
     )
 
 

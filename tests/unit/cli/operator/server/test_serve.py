@@ -44,6 +44,11 @@ def test_a_taken_port_is_named() -> None:
             bind(Settings(port=port))
 
 
+def test_a_client_that_comes_during_the_start_is_not_refused() -> None:
+    with bind(Settings(port=0)) as listener, socket.create_connection(listener.getsockname(), timeout=10) as client:
+        assert client.getpeername() == listener.getsockname()
+
+
 def test_a_thousand_streams_fit_under_the_limit_of_open_files() -> None:
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     try:
