@@ -22,6 +22,6 @@ class ReportCalls(Calls):
         """List reports, newest first."""
         return [self._record(wire.ReportSummary, row) for row in self._every(PATH, {}, limit)]
 
-    def report(self, report_id: str) -> wire.Report:
+    def report(self, report_id: str) -> wire.WorkReport:
         """Return the report of a schedule's run, a rollout or a node maintenance. Raises NotFound."""
-        return self._record(wire.Report, self._object("GET", f"{PATH}/{segment(report_id)}"))
+        return self._record(wire.WorkReport, self._object("GET", f"{PATH}/{segment(report_id)}"))

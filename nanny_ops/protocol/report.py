@@ -72,7 +72,7 @@ class ReportSummary:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Report(ReportSummary):
+class WorkReport(ReportSummary):
     """A report. Its texts have local times; what they call pending is pending now."""
 
     title: str

@@ -231,7 +231,7 @@ ANSWERS = (
     notification.NotificationTarget,
     notification.NotificationDelivery,
     report.ReportSummary,
-    report.Report,
+    report.WorkReport,
     ChatCompletion,
     Reboot,
     RebootAnswer,

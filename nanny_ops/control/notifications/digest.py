@@ -20,7 +20,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import work
 from nanny_ops.protocol.clock import stamp
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
-from nanny_ops.protocol.report import Report
+from nanny_ops.protocol.report import WorkReport
 
 #: Orders that ``problems`` lists, and the fields of each.
 LISTED, FIELDS = 30, ("id", "kind", "target", "status", "outcome", "reason", "mode", "hostname", "guest", "unprotected")
@@ -48,7 +48,7 @@ def of_subject(tx: Tx, target_id: str, subject: Subject, event: Event, address: 
     return replace(made, id=key, data=data)
 
 
-def _message_id(target_id: str, report: Report, children: Sequence[Child]) -> str:
+def _message_id(target_id: str, report: WorkReport, children: Sequence[Child]) -> str:
     """Return an ID that changes only if another order has run, or another target has failed."""
     ran = sorted((child.id, child.outcome) for child in children if child.started_at and not child.is_probe)
     failed = sorted(item.name for item in report.targets if item.result == "failed after the patch")

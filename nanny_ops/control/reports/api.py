@@ -5,7 +5,7 @@ from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
-from nanny_ops.protocol.report import Report, ReportSummary
+from nanny_ops.protocol.report import ReportSummary, WorkReport
 
 router = Router(prefix="/api/reports", tags=["reports"])
 
@@ -18,7 +18,7 @@ async def list_reports(person: AsPerson, control: Control, paging: Paging) -> Li
 
 
 @router.get("/{report_id}")
-async def get_report(report_id: str, person: AsPerson, control: Control) -> Report:
+async def get_report(report_id: str, person: AsPerson, control: Control) -> WorkReport:
     """Show a report; the ID of a schedule's rollout or node maintenance stands for its last run."""
     now = control.clock()
     return await control.database.read(

@@ -24,12 +24,12 @@ from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 from nanny_ops.protocol.plural import counted
 from nanny_ops.protocol.report import (
-    Report,
     ReportItem,
     ReportSection,
     ReportSummary,
     ReportTarget,
     Tone,
+    WorkReport,
     first_of,
     guests_and_hosts,
 )
@@ -62,7 +62,7 @@ def page(tx: Tx, person: Person, limit: int, offset: int) -> tuple[list[ReportSu
     return [ReportSummary(id=key, team_id=team, name=name, started_at=stamp(at)) for key, team, name, at in rows], total
 
 
-def build(tx: Tx, subject: Subject, now: datetime, children: Sequence[Child] | None = None) -> Report:
+def build(tx: Tx, subject: Subject, now: datetime, children: Sequence[Child] | None = None) -> WorkReport:
     """Return the report as it stands now; pass ``children`` if they are read already."""
     if children is None:
         children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
@@ -84,7 +84,7 @@ def build(tx: Tx, subject: Subject, now: datetime, children: Sequence[Child] | N
     remains = subject.parent is not None and subject.parent.status in OPEN
     tones = {item.tone for item in attention}
     severity: Severity = "failure" if "bad" in tones else "warning" if tones or remains else "success"
-    return Report(
+    return WorkReport(
         id=subject.id,
         team_id=subject.team_id,
         name=wording.line(subject.name),

@@ -158,7 +158,7 @@ def test_one_that_is_allowed_is_begun_once_and_never_again(
         return state
 
     policy = tmp_path / "policy.toml"
-    policy.write_text("operations = ['reboot', 'prune', 'patch']\ntargets = [101]\n")
+    policy.write_text("operations = ['reboot', 'prune', 'patch', 'rollback']\ntargets = [101]\n")
     policy.chmod(0o600)
     authorizer = Authorizer(policy, Keyring(tmp_path / "a", tmp_path / "b", now), now)
     jobs = JobVerbs(tmp_path / "jobs", authorizer, CompletedJobs(tmp_path / "begun"), os.getegid(), perform)

@@ -13,6 +13,7 @@ from nanny_ops.control.agents import join
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.fleet import join_progress
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
+from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.state import AsAgent, AsPerson, Control, Peer, bearer
 from nanny_ops.errors import NotFound
@@ -71,14 +72,14 @@ async def get_join_package(
     return FileResponse(path, media_type=DEB, filename=path.name)
 
 
-@router.get("/progress")
+@router.get("/progress", responses=FLAT)
 async def get_join_progress(agent: AsAgent, control: Control) -> JoinProgress:
     """Show an agent how far its cluster has come: the health of its agents, and the first pending updates."""
     checks = bool(control.settings.survey_hours)
     return await control.database.read(lambda tx: join_progress.load(tx, agent, control.clock(), checks=checks))
 
 
-@router.post("/leave", status_code=204, response_class=Response)
+@router.post("/leave", status_code=204, response_class=Response, responses=FLAT)
 async def revoke_own_agent(agent: AsAgent, control: Control) -> Response:
     """Revoke the calling agent, whose machine removes it."""
     itself = Person(agent.id, agent.id, agent.id, is_admin=False, roles={agent.team_id: "operator"})

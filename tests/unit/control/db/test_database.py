@@ -106,7 +106,7 @@ def unwritable() -> int:
 
 
 async def test_a_value_that_cannot_even_be_written_down_does_not_end_the_writer(database: Database) -> None:
-    row = {"team_id": "default", "topic": "t", "subject": "s", "kind": "k", "payload": {"n": unwritable()}, "at": 1}
+    row = {"team_id": "default", "topic": "t", "subject": "s", "kind": "k", "payload": {"n": unwritable()}, "at": EPOCH}
     async with asyncio.timeout(60):
         with pytest.raises((BadRequest, ValueError)):  # PostgreSQL's driver writes JSON itself and says it so
             await database.append(insert(events), row)

@@ -44,7 +44,7 @@ def test_a_number_used_again_by_the_other_kind_begins_anew() -> None:
     first = row(pool="p")
     told = QemuReport(name="vm", qemu_id="qemu/1", status="stopped", vmid=1, node="pve2")
     other = inventory_merge.guest_row(PLACE, AGENT, told, {}, from_micros(9), from_micros(9), first)
-    assert (other.id, other.created_at, other.moved_at, other.pool) == (first.id, 9, None, None)
+    assert (other.id, other.created_at, other.moved_at, other.pool) == (first.id, from_micros(9), None, None)
 
 
 @pytest.mark.parametrize(

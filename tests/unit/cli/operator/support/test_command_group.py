@@ -35,6 +35,8 @@ def empty(monkeypatch: pytest.MonkeyPatch) -> None:
     def answer(request: httpx.Request) -> httpx.Response:
         if request.url.params.get("envelope") == "true":
             return httpx.Response(200, json={"data": [], "pagination": {"total": 0, "has_more": False}})
+        if request.url.path == "/api/cves":
+            return httpx.Response(200, json={"items": [], "total": 0, "coverage": {"targets": {}, "warnings": []}})
         is_bare = any(name in request.url.path for name in ("signing-keys", "supply-catalog"))
         return httpx.Response(200, json=[] if is_bare else {"items": [], "total": 0})
 

@@ -44,10 +44,9 @@ async def test_a_password_that_changes_while_it_is_checked_opens_no_session(
 
     is_password = users.is_password
     monkeypatch.setattr(users, "is_password", checked)
-    came = []
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://test") as client:
-        for _ in range(2):
-            token = (await client.post(path, **sent)).json()["access_token"]
-            came.append((await client.get("/api/auth/me", headers={"Authorization": f"Bearer {token}"})).status_code)
+        token = (await client.post(path, **sent)).json()["access_token"]
+        me = await client.get("/api/auth/me", headers={"Authorization": f"Bearer {token}"})
+        overtaken = await client.post(path, **sent)
     control.database.close()
-    assert came == [200, 401]
+    assert (me.status_code, overtaken.status_code) == (200, 401)

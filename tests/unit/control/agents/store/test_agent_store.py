@@ -72,7 +72,7 @@ async def test_an_id_that_cannot_be_stored_is_not_our_fault(enrolled: Database) 
 
 
 async def test_the_writer_outlives_a_value_that_cannot_be_bound(enrolled: Database) -> None:
-    with pytest.raises((OverflowError, BadRequest)):
-        await enrolled.append(agent_store.SEEN, {"agent": 2**70, "seen": EPOCH})
+    with pytest.raises((UnicodeError, BadRequest)):
+        await enrolled.append(agent_store.SEEN, {"agent": "\ud800", "seen": EPOCH})
     await enrolled.append(agent_store.SEEN, {"agent": "agent-1", "seen": from_micros(9)})
     assert enrolled.read_now(lambda tx: agent_store.get_many(tx, ["agent-1"]))["agent-1"].last_seen == from_micros(9)

@@ -20,7 +20,9 @@ def test_everything_but_people_and_tokens_belongs_to_a_team() -> None:
         "second_factors",
         "window_calendars",
     }  # by what they are of
-    assert without == {"teams", "users", "revoked_tokens", "audit_head", "identities", "runtime_settings", *of_keys}
+    public = {"advisory_feeds", "advisory_pages", "support_ends", "package_sets"}  # the same for every team
+    of_all = {"teams", "users", "revoked_tokens", "audit_head", "identities", "runtime_settings"}
+    assert without == of_all | of_keys | public
 
 
 def test_every_table_has_a_key() -> None:

@@ -22,6 +22,7 @@ SECRETS = [re.compile(pattern, re.IGNORECASE if folded else 0) for pattern, fold
 #: Report fields that only an agent fills.
 AGENT_FIELDS = {
     "restarted": [],
+    "boot_services": [],
     "untested": [],
     "installed": None,
     "steps": [],

@@ -85,6 +85,30 @@ argument_specs:
               Hours between scheduled dry runs that find pending updates of a host or guest; 0 disables
               them.
             type: int
+          cve_exploited_days:
+            description: >-
+              Days from the fix of an exploited CVE until it is overdue; 0 sets no deadline.
+            type: int
+          cve_critical_days:
+            description: >-
+              Days from the fix of a critical CVE until it is overdue; 0 sets no deadline.
+            type: int
+          cve_high_days:
+            description: >-
+              Days from the fix of a CVE of high severity until it is overdue; 0 sets no deadline.
+            type: int
+          cve_medium_days:
+            description: >-
+              Days from the fix of a CVE of medium severity until it is overdue; 0 sets no deadline.
+            type: int
+          cve_low_days:
+            description: >-
+              Days from the fix of a CVE of low severity until it is overdue; 0 sets no deadline.
+            type: int
+          cve_unrated_days:
+            description: >-
+              Days from the fix of an unrated CVE until it is overdue; 0 sets no deadline.
+            type: int
           advisory_feeds:
             description: >-
               Download security advisories from their publishers every six hours, to find known holes.
