@@ -193,7 +193,7 @@
   module_defaults: *operator
   tasks:
     - name: Order a patch that waits after its script
-      nanny.ops.operation:
+      nanny.ops.order:
         hostname: "{{ dead }}"
         vmid: "{{ containers[dead] }}"
         only: [nanny-demo-lib]
@@ -228,7 +228,7 @@
         power_state: cut
 
     - name: Place an order for the offline node
-      nanny.ops.operation:
+      nanny.ops.order:
         hostname: "{{ dead }}"
         vmid: "{{ containers[dead] }}"
         wait: false
@@ -237,7 +237,7 @@
       register: waiting
 
     - name: Patch the others
-      nanny.ops.operation:
+      nanny.ops.order:
         hostname: "{{ inventory_hostname }}"
         vmid: "{{ containers[inventory_hostname] }}"
         wait_timeout: 600
@@ -274,7 +274,7 @@
         power_state: boot
 
     - name: Wait for the interrupted and the queued order
-      nanny.ops.operation_info:
+      nanny.ops.order_info:
         operation_id: "{{ item }}"
       delegate_to: localhost
       register: ended

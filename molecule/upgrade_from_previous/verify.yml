@@ -9,7 +9,7 @@
       ca_file: "{{ testbed_access.ca_file }}"
   tasks:
     - name: Order a dry run from the previous version
-      nanny.ops.operation:
+      nanny.ops.order:
         hostname: "{{ inventory_hostname }}"
         mode: dry-run
         idempotency_key: before the upgrade
@@ -26,7 +26,7 @@
         state: stopped
 
     - name: Order the changes that the dry run listed
-      nanny.ops.operation:
+      nanny.ops.order:
         hostname: "{{ inventory_hostname }}"
         as_shown: "{{ shown.operation.id }}"
         wait: false
@@ -38,7 +38,7 @@
       vars: {roll_to: current, roll_back: previous}
 
     - name: Wait for the queued order to end
-      nanny.ops.operation_info:
+      nanny.ops.order_info:
         operation_id: "{{ waiting.operation.id }}"
       delegate_to: localhost
       register: ended
@@ -47,7 +47,7 @@
       delay: 3
 
     - name: Repeat the dry run with the same key
-      nanny.ops.operation:
+      nanny.ops.order:
         hostname: "{{ inventory_hostname }}"
         mode: dry-run
         idempotency_key: before the upgrade
@@ -72,7 +72,7 @@
       vars: {roll_to: previous, roll_back: current}
 
     - name: Order a dry run from the previous version again
-      nanny.ops.operation:
+      nanny.ops.order:
         hostname: "{{ inventory_hostname }}"
         mode: dry-run
         wait_timeout: 300

@@ -19,7 +19,7 @@
   register: known
 
 - name: Get the dry run
-  nanny.ops.operation_info:
+  nanny.ops.order_info:
     operation_id: "{{ shown.operation.id }}"
   delegate_to: localhost
   register: orders
