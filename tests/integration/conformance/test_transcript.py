@@ -51,6 +51,8 @@ UNLIKE = {
     "pct_round3/check_running_mem": "a container of the lab has no limit to its memory",
     "set_hot_mp": "the recorded machine could not do it",
     "set_del_mp": "what could not be done cannot be undone",
+    "destroy111": "pct clone made that container, and the lab's pct has no clone",
+    "create_exists_other": "both refuse; Perl takes its exit code 2 from an earlier, unrelated error of the system",
 }
 
 
@@ -69,6 +71,8 @@ BEFORE: dict[tuple[str, str], Callable[[Lab], None]] = {
     ("pct_mutate", "stop_103"): lambda lab: lab.start(103),
     ("pct_mutate", "check_running_mem"): lambda lab: lab.stop(101),
     ("pct_mutate", "status_badbridge"): lambda lab: lab.stop(103),
+    ("pct_mutate", "destroy_running"): lambda lab: lab.start(101),
+    ("pct_mutate", "create_exists"): lambda lab: lab.stop(101),
     ("pct_mutate", "snap_dir_raw"): lambda lab: lab.cluster.update(101, template=1),
     ("pct_mutate", "list_mounted"): lambda lab: lab.cluster.update(103, lock="mounted"),
     ("pct_round3", "pvesh_get_json"): lambda lab: lab.migrate(101, "pve2"),
