@@ -239,7 +239,7 @@ def _nothing() -> dict[str, Any]:
 def _shared_storage(planes: Planes, homes: dict[int, HostAgent]) -> None:
     """Put the guests that are ordered for on one storage, each on its agent's node."""
     body = {"rootfs": "shared:vm-disk-0,size=8G", "node": "pve1"}
-    guests = [batch_site.guest(200 + n, "ct", agent.hostname, 1, body=body) for n, agent in homes.items()]
+    guests = [batch_site.guest(200 + n, "ct", agent.hostname, NOW, body=body) for n, agent in homes.items()]
     seen = Storage(
         "s", TEAM, "c1", "c1", "pve1", "shared", "zfspool", "available", True, "rootdir", 0, 1, "a1", EPOCH, EPOCH
     )
