@@ -79,13 +79,15 @@ def _orders(server: Server, team_id: str, person: httpx.Client) -> dict[str, str
     while not (drains := person.get("/api/orders", params=query).raise_for_status().json()["items"]):
         assert time.monotonic() < deadline, "the maintenance ordered no drain"
         time.sleep(0.1)
-    return {**ids, "drain_id": drains[0]["id"], "report_id": ids["rollout_id"]}
+    return {**ids, "drain_id": drains[0]["id"]}
 
 
 def ids_for(path: str, ids: dict[str, str]) -> dict[str, str]:
     """Return the ids for a route; parameters of one name mean different resources on different routes."""
     for prefix, parameter, name in (
         ("/api/maintenances/", "order_id", "maintenance_id"),
+        ("/api/reports/", "report_id", "rollout_id"),
+        ("/console/reports/", "report_id", "rollout_id"),
         ("/api/drains/", "order_id", "drain_id"),
         ("/api/agent-schedule/", "order_id", "offline_id"),
         ("/api/synthetic/", "job_id", "synthetic_id"),
