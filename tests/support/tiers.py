@@ -25,6 +25,14 @@ FIRST = (
     "tests/integration/test_protection_faults.py",
     "tests/integration/test_proxmox_orders.py",
 )
+#: Files whose few tests take minutes; they run with the repeats.
+LONG = (
+    "tests/e2e/test_database_goes_back.py",
+    "tests/e2e/test_maintenance_killed.py",
+    "tests/e2e/test_offline_window.py",
+    "tests/integration/faults/test_outage.py",
+    "tests/integration/test_backlog.py",
+)
 #: The SQL is here. Other unit tests that ask for the fixture ``database`` are repeats on PostgreSQL.
 STORE = re.compile(r"tests/unit/control/(db/|\w+/(store/|test_store))")
 
@@ -47,9 +55,9 @@ def suite_of(nodeid: str) -> str:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the repeats on PostgreSQL."""
+    """Mark the repeats on PostgreSQL, and the long files."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
-    if parameters.get("database") == "postgres" and not STORE.match(item.nodeid):
+    if item.nodeid.startswith(LONG) or (parameters.get("database") == "postgres" and not STORE.match(item.nodeid)):
         item.add_marker(pytest.mark.repeat)
 
 

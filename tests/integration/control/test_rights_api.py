@@ -103,7 +103,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     (home / "playbooks").mkdir()
     for name, text in PLAYBOOK.items():
         (home / "playbooks" / name).write_text(text)
-    with serve_app(home / "data", NANNY_PLAYBOOK_DIR=str(home / "playbooks"), NANNY_SURVEY_HOURS="0") as plane:
+    # An investigation that runs out of time gets a diagnosis, and viewers may read what that quotes.
+    quiet = {"NANNY_SURVEY_HOURS": "0", "NANNY_INVESTIGATION_TIMEOUT_SECONDS": "3600"}
+    with serve_app(home / "data", NANNY_PLAYBOOK_DIR=str(home / "playbooks"), **quiet) as plane:
         yield Site(plane)
 
 
