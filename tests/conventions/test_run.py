@@ -43,6 +43,4 @@ def test_what_it_cannot_do_is_exit_code_2(words: tuple[str, ...]) -> None:
 
 def test_ci_types_what_people_type() -> None:
     lines = [line for line in (ROOT / ".ci" / "run").read_text().splitlines() if line.startswith("./run")]
-    scenarios = "./run molecule upgrade_from_previous patch_rhel"
-    tests = ["./run test", "./run test repeats"]
-    assert lines == ["./run setup", "./run lint", "./run sanity", scenarios, *tests, "./run coverage-of-spec"]
+    assert lines == ["./run setup", "./run lint", "./run sanity", "./run test", "./run coverage-of-spec"]
