@@ -60,8 +60,11 @@ SHARDS = (
         ),
         images=("diagnosis",),
     ),
-    Shard("upgrades", files=("tests/machines/test_upgrade.py", "tests/machines/test_new_address.py")),
+    Shard("upgrades", files=("tests/machines/test_upgrade.py", "tests/machines/test_new_address.py"), processes=4),
+    Shard("postgres-maintenance", repeats=("tests/unit/control/maintenance/", "tests/unit/control/fleet/")),
+    Shard("postgres-rollouts", repeats=("tests/unit/control/rollouts/", "tests/unit/control/schedules/")),
     Shard("postgres", repeats=("tests/unit/",)),
+    Shard("faults", repeats=("tests/integration/faults/",)),
     Shard("seeds", repeats=("tests/integration/", "tests/e2e/", "tests/machines/"), processes=4),
     Shard(
         "roles",
@@ -71,14 +74,15 @@ SHARDS = (
         ),
         processes=2,
     ),
-    Shard("molecule-nodes", commands=("molecule agent cluster", "test rulebook")),
-    Shard("molecule-others", commands=("molecule control_plane patch_debian patch_rhel",)),
+    Shard("molecule-agent", commands=("molecule agent", "test rulebook")),
+    Shard("molecule-cluster", commands=("molecule cluster",)),
+    Shard("molecule-plane", commands=("molecule control_plane",)),
+    Shard("molecule-patch", commands=("molecule patch_debian patch_rhel",)),
     Shard("applications", files=("tests/integration/applications/",), processes=2),
     Shard(
         "releases",
         files=("tests/e2e/releases/", "tests/integration/test_apt_next_release.py"),
         images=("release",),
-        processes=2,
     ),
 )
 
