@@ -95,6 +95,7 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
         *(f"only {name}: {text or 'none'}" for name, text in limits.items()),
         *([] if policy.get("ordered_rollbacks", True) else ["ordered rollbacks: not allowed"]),
         *(["image updates: allowed"] if policy.get("images") else []),
+        *(["rehearsals: allowed"] if policy.get("rehearsals") else []),
         *([f"read only: {join_first(policy['read_only'], 20, hint)}"] if policy.get("read_only") else []),
         signed,
     ]

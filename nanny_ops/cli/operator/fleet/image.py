@@ -39,6 +39,8 @@ def list_images(
         asdict(row) | ({} if as_json else {"who": f"{row.vmid} {row.name}", "remark": row.remark()}) for row in found
     ]
     show(rows, COLUMNS, as_json=as_json)
+    if not (as_json or found or state):
+        warn("Only a check of a guest finds its containers; 'nanny-ops updates' shows when each guest had its last.")
     if not as_json and any(row.state == "unchecked" for row in found):
         warn("No registry was asked for the unchecked images. An admin switches that on with 'nanny-ops image enable'.")
 

@@ -1,7 +1,7 @@
 """Follow a patch order on the terminal and print its summary."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
@@ -13,11 +13,12 @@ from nanny_ops.cli.operator.support.live import FollowedOrder, Live
 from nanny_ops.cli.operator.support.live import follow as live_follow
 from nanny_ops.cli.operator.support.name_lookup import Places
 from nanny_ops.cli.terminal.table import age, moment, show, show_one
+from nanny_ops.cli.terminal.value_format import label
 from nanny_ops.client import Client
 from nanny_ops.protocol.logic.progress import Meter, planned
 from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.patch import PatchOperation
-from nanny_ops.protocol.patch_report import PatchReport, Protection
+from nanny_ops.protocol.patch_report import PatchReport, Protection, SavedEvidence
 from nanny_ops.protocol.text.clock import now, parse_stamp
 from nanny_ops.protocol.watch import END
 
@@ -32,6 +33,8 @@ SKIPPED_COLUMNS = {
     "why": "why",
     "because": "reason",
 }
+#: How many texts of saved evidence are printed, and how many lines of each.
+EVIDENCE_TEXTS, EVIDENCE_LINES = 3, 12
 
 
 def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
@@ -75,6 +78,8 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         print()
         rows = [asdict(item) | {"result": item.describe(rolled_back=report.rolled_back)} for item in report.images]
         show(rows, IMAGE_COLUMNS, as_json=False, title="Container images")
+    if report is not None:
+        _show_evidence(report.evidence)
     if operation.differences:
         print()
         show(
@@ -87,6 +92,19 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         refusals = upgrade.readiness.refusals(upgrade.overridden) if upgrade.readiness else []
         for line in (*readiness_view.check_lines(refusals), *readiness_view.check_lines(upgrade.to_do, "Left to do")):
             print(line)
+
+
+def _show_evidence(evidence: Sequence[SavedEvidence]) -> None:
+    """Print the end of what failing services said; the likeliest cause is first."""
+    for saved in evidence[:EVIDENCE_TEXTS]:
+        lines = saved.text.splitlines()
+        shown = lines[-EVIDENCE_LINES:]
+        if saved.line and not any(saved.line in line for line in shown):
+            shown = [saved.line, "...", *shown]
+        print()
+        show_one({"evidence": f"{saved.subject}: {label(saved.kind)}", "says": "\n".join(shown)}, as_json=False)
+    if evidence[EVIDENCE_TEXTS:] or any(saved.text.splitlines()[EVIDENCE_LINES:] for saved in evidence):
+        print("\n--json has all of the evidence.")
 
 
 def _title(operation: PatchOperation) -> str:

@@ -11,6 +11,7 @@ def test_policy_summary_lists_only_restrictions() -> None:
     told = asdict(PolicyReport(modes=["dry-run"], targets=[], signatures="offline", threshold=2))
     words = ["file: none", "only modes: dry-run", "only targets: none", "signatures: offline, 2 needed"]
     assert allowed(told) == words
+    assert "rehearsals: allowed" in allowed(asdict(PolicyReport(rehearsals=True)))
     many = asdict(PolicyReport(commands=[f"c{number}" for number in range(150)]))
     assert allowed(many)[1].endswith("c18, c19 and 130 more (--json lists all)")
 

@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.cli.operator.patching.patch_view import idle_notice, show_order, summary
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
-from nanny_ops.protocol.patch_report import PatchReport, Protection
+from nanny_ops.protocol.patch_report import PatchReport, Protection, SavedEvidence
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.unit.client.test_response import ORDER
 
@@ -58,6 +58,19 @@ def test_rolled_back_packages_are_not_titled_as_changed(
     report = PatchReport(rolled_back=back)
     show_order(replace(ENDED, mode="apply", outcome=outcome, package_list=[package], report=report), as_json=False)
     assert title in [line.strip() for line in capsys.readouterr().out.splitlines()]
+
+
+def test_saved_evidence_is_shown_by_its_end_with_the_decisive_line_and_as_text(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    log = "\n".join(["No such zone", *(f"line {number}" for number in range(30)), "\x1b[2Jgone"])
+    saved = SavedEvidence(subject="shop.service", kind="log", text=log, line="No such zone")
+    show_order(replace(ENDED, report=PatchReport(evidence=[saved])), as_json=False)
+    out = capsys.readouterr().out
+    assert [
+        text for text in ("shop.service: log", "No such zone", "line 29", "--json has all") if text not in out
+    ] == []
+    assert [text for text in ("line 3\n", "\x1b") if text in out] == []
 
 
 def test_a_snapshot_that_was_removed_protects_nothing(capsys: pytest.CaptureFixture[str]) -> None:
