@@ -3,7 +3,7 @@
 #
 #   apk.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--dist-upgrade] [--autoremove] [--conffiles=keep]
 #          [--lock-timeout=SECONDS] [--repair] [--verbose]
-#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
+#          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #
 # --security-only is refused: Alpine's indexes do not mark security updates. --conffiles=hold-back is refused: apk does

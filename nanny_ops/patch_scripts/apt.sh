@@ -3,7 +3,7 @@
 #
 #   apt.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
-#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256] [--fixes=a,b]
+#          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256] [--fixes=a,b]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #          [--download-only | --no-refresh]
 #

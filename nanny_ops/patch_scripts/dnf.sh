@@ -3,7 +3,7 @@
 #
 #   dnf.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
-#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
+#          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #
 # --dist-upgrade is dnf's distro-sync: every package gets the repositories' version, even if that needs removals or

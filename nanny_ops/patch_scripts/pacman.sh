@@ -3,7 +3,7 @@
 #
 #   pacman.sh [--dry-run] [--exclude=a,b] [--dist-upgrade] [--autoremove] [--conffiles=keep|hold-back]
 #             [--lock-timeout=SECONDS] [--repair] [--verbose]
-#             [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
+#             [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
 #
 # Arch supports only full system upgrades, so --only is refused: a new package may not even start with old libraries.
 # --exclude is accepted like pacman's --ignore, at the user's risk: packages that depend on the newer version of an

@@ -2,6 +2,7 @@
 # Find the services that still run replaced files, and restart those that may be restarted.
 #
 # nanny-ops: restart-services
+# nanny-ops: restart-also
 #
 # A script provides package_files, which prints a package and one of its files on each line, separated by a tab; it may
 # leave out the files that contain no line of $work/stems.
@@ -209,16 +210,30 @@ in_start_order() {
         END { for (n = 1; n <= lines; n++) visit(names[n]) }' "$work/order" -
 }
 
+# Print name and kind of the services of --restart-also that run and are not stale anyway.
+named_services() {
+    printf '%s\n' "$restart_also" | tr ',' '\n' | grep -x '[A-Za-z0-9_][A-Za-z0-9_.@\\-]*' | while read -r name; do
+        ! grep -q -x -F -e "$name" "$work/stale" || continue
+        [ ! -d "$root/run/systemd/system" ] || [ "$(unit_property "$name" ActiveState)" = active ] || continue
+        printf '%s\tunit\n' "$name"
+    done
+}
+
 # Restart the stale services one after the other; a dry run only decides. $work/not-restarted gets name and reason.
 restart_stale() {
     : >"$work/tried"
-    [ -s "$work/processes" ] || return 0
+    { cut -f 2,3 "$work/processes" && named_services; } | sort -u >"$work/wanted"
+    [ -s "$work/wanted" ] || return 0
     needrestart_rules >"$work/needrestart"
-    cut -f 2,3 "$work/processes" | sort -u | in_start_order >"$work/candidates"
+    in_start_order <"$work/wanted" >"$work/candidates"
     while IFS="$tab" read -r name kind; do
         why=$(why_not_restarted "$name" "$kind")
         if [ -z "$why" ] && ! $dry_run; then
-            echo "Restarting $name, which uses files that were replaced."
+            if grep -q -x -F -e "$name" "$work/stale"; then
+                echo "Restarting $name, which uses files that were replaced."
+            else
+                echo "Restarting $name to see whether it starts with these updates."
+            fi
             if restart_service "$name"; then echo "$name" >>"$work/tried"; else why=failed; fi
         fi
         [ -z "$why" ] || printf '%s\t%s\n' "$name" "$why" >>"$work/not-restarted"

@@ -3,7 +3,7 @@
 #
 #   yum.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
-#          [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
+#          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
 #
 # --dist-upgrade is yum's distribution-synchronization: every package gets the repositories' version, even an older one.
 # A dry run keeps its indexes, logs and history in a temporary directory. Exclusions are options of one call; the

@@ -3,7 +3,7 @@
 #
 #   zypper.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #             [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
-#             [--restart-services] [--restart-except=a,b] [--inventory=SHA256]
+#             [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
 #
 # --dist-upgrade is "zypper dup". Rolling distributions (Tumbleweed, Slowroll, MicroOS) support no other upgrade, so it
 # is always used there, and --only is refused: dup takes no names. Exclusions are locks in a temporary file, in addition

@@ -102,6 +102,8 @@ class PatchRecord(PatchOptions):
     known_inventory: str = ""
     #: Packages whose update is a security fix according to advisories.
     fixes: list[str] = field(default_factory=list)
+    #: With ``restart_services``: those that are restarted in any case, since an earlier patch has broken them.
+    restart_also: list[str] = field(default_factory=list)
     limit: VersionLimit | None = None
     #: Upgrades the guest to its next release, by the agent's own script in place of ``script_id``.
     release_upgrade: ReleaseUpgrade | None = None
@@ -275,6 +277,7 @@ def script_argv(record: PatchRecord, extra: list[str]) -> list[str]:
     if record.restart_services:
         argv.append("--restart-services")
         argv += ["--restart-except=" + ",".join(record.restart_except)] if record.restart_except else []
+        argv += ["--restart-also=" + ",".join(record.restart_also)] if record.restart_also else []
     if record.known_inventory:
         argv.append(f"--inventory={record.known_inventory}")
     if record.fixes:

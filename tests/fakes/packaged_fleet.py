@@ -46,6 +46,10 @@ class Guest:
     names_suspects: bool = True
     #: An innocent package that its agent names instead, whenever a failed patch has it.
     scapegoat: str = ""
+    #: If set, a bad version shows only when its service is restarted, which the update of this package does.
+    restarted_by: str = ""
+    #: The services that each patch was told to restart.
+    restarts: list[list[str]] = field(default_factory=list)
     #: Without snapshots it gets a backup, and stays broken.
     has_snapshots: bool = True
     is_healthy: bool = True
@@ -157,6 +161,9 @@ class PackagedFleet(ScheduledFleet):
     ) -> tuple[str, PatchReport]:
         name, bad = f"nanny-{len(self.jobs)}-{job.machine.vmid}", sorted(guest.broken_by & set(new.items()))
         guest.kept.add(name)
+        guest.restarts.append(job.order.request_as(PatchSpec).restart_also)
+        if guest.restarted_by and guest.restarted_by not in new and SERVICE not in guest.restarts[-1]:
+            bad = []
         kind = "snapshot" if guest.has_snapshots else "backup"
         found = replace(
             found,

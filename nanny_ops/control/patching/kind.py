@@ -136,6 +136,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             reboot=spec.reboot,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,
+            restart_also=spec.restart_also,
             limit=spec.limit,
             release_upgrade=spec.release_upgrade,
             images=spec.images,

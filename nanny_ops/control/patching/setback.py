@@ -18,6 +18,7 @@ from nanny_ops.control.patching import image, status_update, suspect
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.damage import Damage
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.store import package_store, patch_store, setback_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.patching.store.setback_store import KEY
@@ -27,6 +28,9 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
+
+#: Units of a failure that are kept.
+MAX_UNITS = 16
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,6 +48,8 @@ class Setback:
     in_a_row: int = 0
     #: The services, ports and pages that it lost then.
     lost: list[str] = field(default_factory=list)
+    #: The units that failed then, or had a part in it.
+    units: list[str] = field(default_factory=list)
     #: Set while it needs repair, or its state is not known.
     damage: Damage | None = None
     search: Search = field(default_factory=Search)
@@ -59,6 +65,11 @@ class Setback:
     def is_hopeless(self) -> bool:
         """Return whether it is rolled back whatever is held back, so that only an admin should try again."""
         return self.in_a_row > MAX_FAILURES
+
+    def is_tried_by(self, names: Collection[str]) -> bool:
+        """Return whether an update of these packages may bring the failure back."""
+        suspects = {name for name, _ in (*self.search.blamed, *self.search.pool)}
+        return bool(names) and bool(self.in_a_row or suspects.intersection(names))
 
 
 def of(status: Upkeep | None) -> Setback:
@@ -151,14 +162,22 @@ def _after(tx: Tx, old: Setback, patch: StoredOrder, verdict: TargetVerdict, loo
     ranking, search = rank(tx, patch, changes, looks), old.search
     if ranking.is_guess:
         ranking = rank(tx, patch, search.within(changes), looks)
-    lost = sorted(
-        {change.name for one in _reports(tx, patch, looks) for change in one.service_changes or () if change.lost}
-    )
+    reports = _reports(tx, patch, looks)
+    lost = sorted({change.name for one in reports for change in one.service_changes or () if change.lost})
     if old.in_a_row and set(lost) & set(old.lost):
         earlier = {(change.name, change.version) for change in changes_of(tx, old.order_id)}
         if earlier.intersection(ranking.likeliest):  # what is suspected now explains the earlier failure too
             search = search.in_doubt_of(earlier)
-    return replace(new, lost=lost, search=search.after_failure(ranking))
+    return replace(new, lost=lost, units=_units(reports), search=search.after_failure(ranking))
+
+
+def _units(reports: Sequence[PatchReport]) -> list[str]:
+    """Return the services that were lost, and those whose logs explain a failure; a container has its own files."""
+    names = {item.name for one in reports for item in one.service_changes or () if item.lost and item.kind == "service"}
+    names |= {
+        item.subject for one in reports for item in one.evidence if item.line and item.subject.endswith(".service")
+    }
+    return sorted(name for name in names if UNIT.fullmatch(name) and ":" not in name)[:MAX_UNITS]
 
 
 def _reports(tx: Tx, patch: StoredOrder, looks: Sequence[str]) -> list[PatchReport]:

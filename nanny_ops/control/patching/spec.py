@@ -41,6 +41,7 @@ class PatchSpec(PatchOptions):
     #: As in ``PatchRecord``.
     known_inventory: str = ""
     fixes: list[str] = field(default_factory=list)
+    restart_also: list[str] = field(default_factory=list)
     limit: VersionLimit | None = None
     release_upgrade: ReleaseUpgrade | None = None
     images: ImagePlan | None = None

@@ -1,4 +1,4 @@
-"""The patches of a rollout with ``after_failure`` continue: whom it leaves out, and what it holds back."""
+"""The patches of a rollout after a failure: what it restarts, and with ``continue`` what it leaves out or holds."""
 
 from dataclasses import asdict, replace
 from typing import Any
@@ -7,7 +7,7 @@ from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, options, repair, setback
+from nanny_ops.control.patching import image, options, repair, script_support, setback
 from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.patching.hold_back import HeldBack
 from nanny_ops.control.patching.package_pattern import first_match
@@ -16,8 +16,10 @@ from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.rollouts import backup_check
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.scripts import scripts
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.agents.feature import RESTART_ALSO
 from nanny_ops.protocol.patch_order import Hold, VersionLimit
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -68,6 +70,25 @@ def with_holds(run: Run, target: Target, machine: Candidate, child: StoredOrder)
     if machine.agent is not None and not supports(machine.agent, ARGUMENT_LIST):
         options.require_one_argument(request)
     return replace(child, request=request)
+
+
+def with_restarts(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
+    """Return a patch that restarts the services which an earlier one broke, if it may install the cause.
+
+    An update of data or of a module breaks a service only at its next start. The package that restarted it then may be
+    held back now, and the guilty one would pass. That holds for an admin's own rollout too.
+    """
+    spec = child.request_as(PatchSpec)
+    if not (spec.restart_services and spec.mode == "apply") or machine.agent is None:
+        return child
+    if not (own := held_back_of(run).of(target.place)).units:
+        return child
+    pending = [row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)]
+    names = [name for name in spec.only or pending if not first_match(name, spec.excluded)]
+    script = scripts.named(run.tx, child.script_id or "", [child.team_id])
+    if not own.is_tried_by(names) or script_support.obstacle(machine.agent, script, RESTART_ALSO):
+        return child
+    return replace(child, request=child.request | {"restart_also": own.units})
 
 
 def without_suspects(run: Run, target: Target, limit: VersionLimit) -> VersionLimit:

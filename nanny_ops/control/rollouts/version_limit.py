@@ -41,12 +41,14 @@ def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> t
 
     Raises Conflict for a target that is left out after an earlier failure.
     """
-    if not run.request.continues:
-        return _limit(run, target, machine, child)
-    if check := after_failure.check_before(run, target, machine, child, _check(run, target)):
+    continues = run.request.continues
+    if continues and (check := after_failure.check_before(run, target, machine, child, _check(run, target))):
         return check, True
     child, is_check = _limit(run, target, machine, child)
-    return child if is_check else after_failure.with_holds(run, target, machine, child), is_check
+    if is_check:
+        return child, True
+    child = after_failure.with_holds(run, target, machine, child) if continues else child
+    return after_failure.with_restarts(run, target, machine, child), False
 
 
 def _limit(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> tuple[StoredOrder, bool]:

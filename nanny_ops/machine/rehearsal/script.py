@@ -7,7 +7,7 @@ from nanny_ops.protocol.patch_order import VersionLimit
 
 _OF_LIMIT = ("--versions=", "--untested=", "--if-gone=", "--if-untested=")
 #: The clone is rebooted instead, and nobody reads its list of packages.
-_NOT_FOR_CLONES = ("--restart-services", "--restart-except=", "--inventory=")
+_NOT_FOR_CLONES = ("--restart-services", "--restart-except=", "--restart-also=", "--inventory=")
 
 
 def versions(result: RunResult) -> dict[str, str]:

@@ -58,6 +58,8 @@ JOIN = "join"
 INVENTORY = "inventory"
 #: Lets the script restart services that use replaced files, and rolls back if one of them fails.
 RESTART_SERVICES = "restart-services"
+#: Names further services that the script restarts then.
+RESTART_ALSO = "restart-also"
 #: Tells the script which versions it may install.
 VERSIONS = "versions"
 #: Judges the probe ``services`` over time, and again in a later dry run against the state before the patch.
@@ -89,6 +91,7 @@ FEATURES: dict[str, str] = {
     GUARDED_DRAIN: "targets and downtime of HA guests, and stopped guests with onboot, in a node maintenance",
     INVENTORY: "nothing; the installed packages are unknown without it",
     RESTART_SERVICES: "restart_services, which other agents ignore",
+    RESTART_ALSO: "nothing; a service that a patch broke is restarted when its suspects are tried",
     VERSIONS: "tested versions and a minimum age in a rollout, which other agents ignore",
     WATCH: "the comparison after a reboot, and the rollback that may follow it",
     RELEASE_UPGRADE: "release upgrades",
@@ -119,4 +122,5 @@ ANNOUNCED: tuple[str, ...] = (
     WATCH,
     RELEASE_UPGRADE,
     IMAGES,
+    RESTART_ALSO,
 )

@@ -15,7 +15,7 @@ from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.protocol.agents.feature import ANNOUNCED, RESTART_SERVICES, VERSIONS, WATCH
 from nanny_ops.protocol.logic import careful
-from tests.fakes.packaged_fleet import PackagedFleet
+from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
 from tests.unit.control.schedules.site import HOUR, schedule_request
 
@@ -249,6 +249,43 @@ def test_a_package_that_was_blamed_wrongly_is_installed_once_the_real_cause_is_h
     assert fleet.pending() == {"only": ["app", "plugin"]}
     fleet.night()
     assert (fleet.pending(), len(guest.rollbacks)) == ({"only": ["plugin"]}, 2)
+
+
+def test_a_fault_that_shows_only_at_a_start_is_not_installed_while_its_scapegoat_is_held_back(
+    database: Database, now: datetime
+) -> None:
+    fleet = PackagedFleet(database, now, {"only": ["app", "tzdata", "vim"]})
+    guest = fleet.guests["only"]
+    fleet.publish("app", "vim")
+    fleet.publish("tzdata", breaks=("only",))
+    guest.scapegoat = guest.restarted_by = "app"
+    fleet.schedule()
+    for _ in range(4):
+        fleet.night()
+    assert (fleet.pending(), len(guest.rollbacks)) == ({"only": ["tzdata"]}, 2)
+
+
+def test_a_service_that_failed_is_restarted_only_by_the_runs_that_may_install_the_cause(fleet: PackagedFleet) -> None:
+    fleet.publish("shop", breaks=("shop",))
+    fleet.schedule()
+    for published in ((), (), ("libxml",), ("shop",), ("libxml",)):
+        fleet.publish(*published)
+        fleet.night()
+    assert fleet.guests["shop"].restarts == [[], [SERVICE], [], [SERVICE], []]
+    assert (fleet.pending(), any(fleet.guests["wiki"].restarts)) == ({}, False)
+
+
+def test_an_admin_who_excludes_the_scapegoat_does_not_get_the_fault_either(database: Database, now: datetime) -> None:
+    fleet = PackagedFleet(database, now, {"only": ["app", "tzdata"]})
+    guest = fleet.guests["only"]
+    fleet.publish("app")
+    fleet.publish("tzdata", breaks=("only",))
+    guest.scapegoat = guest.restarted_by = "app"
+    fleet.schedule()
+    fleet.night()
+    fleet.start(policy={"mode": "apply", "restart_services": True, "exclude": ["app"]})
+    fleet.run(1800)
+    assert guest.rollbacks == [{"app": 2, "tzdata": 2}, {"tzdata": 2}]
 
 
 def test_the_night_after_a_broken_clone_holds_the_suspect_back_and_installs_the_rest(fleet: PackagedFleet) -> None:
