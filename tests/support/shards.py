@@ -81,7 +81,16 @@ SHARDS = (
     Shard("applications", files=("tests/integration/applications/",), processes=2),
     Shard(
         "releases",
-        files=("tests/e2e/releases/", "tests/integration/test_apt_next_release.py"),
+        files=(
+            "tests/e2e/releases/test_release_upgrade.py",
+            "tests/e2e/releases/test_readiness_check.py",
+            "tests/integration/test_apt_next_release.py",
+        ),
+        images=("release",),
+    ),
+    Shard(
+        "rehearsals",
+        files=("tests/e2e/releases/test_rehearsed_upgrade.py", "tests/e2e/releases/test_rehearsal.py"),
         images=("release",),
     ),
 )
