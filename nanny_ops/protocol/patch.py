@@ -102,7 +102,7 @@ class PatchRecord(PatchOptions):
     known_inventory: str = ""
     #: Packages whose update is a security fix according to advisories.
     fixes: list[str] = field(default_factory=list)
-    #: With ``restart_services``: those that are restarted in any case, since an earlier patch has broken them.
+    #: With ``restart_services``: those that an earlier patch broke; they are restarted even if they are not stale.
     restart_also: list[str] = field(default_factory=list)
     limit: VersionLimit | None = None
     #: Upgrades the guest to its next release, by the agent's own script in place of ``script_id``.

@@ -61,9 +61,7 @@ def with_holds(run: Run, target: Target, machine: Candidate, child: StoredOrder)
     """Return a patch that leaves the suspect versions. Raises ValidationFailed if its agent cannot be told so."""
     if not (holds := _holds(run, target, child)):
         return child
-    names, only = [hold.name for hold in holds], child.request_as(PatchSpec).only
-    pending = [row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)]
-    others = [name for name in only or pending if not first_match(name, names)]
+    only, others = child.request_as(PatchSpec).only, _selected(run, child, [hold.name for hold in holds])
     request = child.request | {"held_back": [asdict(hold) for hold in holds], "only": others if only else []}
     if not others and (only or backup_check.applies(run, target, child)):  # an empty list would mean all
         request = image.without_packages(request)
@@ -83,10 +81,10 @@ def with_restarts(run: Run, target: Target, machine: Candidate, child: StoredOrd
         return child
     if not (own := held_back_of(run).of(target.place)).units:
         return child
-    pending = [row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)]
-    names = [name for name in spec.only or pending if not first_match(name, spec.excluded)]
+    if not own.is_tried_by(_selected(run, child, spec.excluded)):
+        return child
     script = scripts.named(run.tx, child.script_id or "", [child.team_id])
-    if not own.is_tried_by(names) or script_support.obstacle(machine.agent, script, RESTART_ALSO):
+    if script_support.obstacle(machine.agent, script, RESTART_ALSO):
         return child
     return replace(child, request=child.request | {"restart_also": own.units})
 
@@ -96,6 +94,14 @@ def without_suspects(run: Run, target: Target, limit: VersionLimit) -> VersionLi
     listed = [(name, version) for name, _, version in (entry.partition("=") for entry in limit.versions)]
     held = held_back_of(run).on(target.place, listed)
     return replace(limit, versions=[f"{name}={version}" for name, version in listed if (name, version) not in held])
+
+
+def _selected(run: Run, child: StoredOrder, excluded: list[str]) -> list[str]:
+    """Return the packages that a patch names, or else all pending ones, without those that are excluded."""
+    names = child.request_as(PatchSpec).only or [
+        row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)
+    ]
+    return [name for name in names if not first_match(name, excluded)]
 
 
 def _holds(run: Run, target: Target, child: StoredOrder) -> list[Hold]:
