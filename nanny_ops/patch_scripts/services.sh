@@ -121,6 +121,7 @@ needrestart_leaves() { # names
     [ -s "$work/needrestart" ] || return 1
     for user in $1; do
         program=$(awk -F '\t' -v name="$user" '$2 == name { print $1; exit }' "$work/processes")
+        [ -n "$program" ] || program=$(unit_property "$user" MainPID) # it is not stale itself
         program=$(readlink "$root/proc/${program:-0}/exe" 2>/dev/null | sed 's/ (deleted)$//')
         while read -r subject pattern; do
             if [ "$subject" = rc ]; then subject=$user; else subject=$program; fi

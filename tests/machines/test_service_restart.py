@@ -23,6 +23,8 @@ dpkg -i /root/shared.deb
 cd /etc/systemd/system
 cp -L /usr/lib/*/libz.so.1 $library
 for name in named unnamed stopped midnight; do printf '[Service]\nExecStart=/bin/sleep 999\n' >$name.service; done
+printf '[Service]\nExecStart=/usr/bin/tail -f /dev/null\n' >listed.service
+mkdir -p /etc/needrestart; echo '$nrconf{blacklist} = [qr(^/usr/bin/tail$)];' >/etc/needrestart/needrestart.conf
 for name in web picky mine corosync once base db dhcpcd; do
     printf '[Service]\nEnvironment=LD_PRELOAD=%s\nExecStart=/bin/sleep 999\n' $library >$name.service
 done
@@ -31,7 +33,7 @@ echo 'Type=oneshot' >>once.service
 printf '[Unit]\nRequires=base.service\n' >>corosync.service
 printf '[Unit]\nBindsTo=db.service\n' >>mine.service
 systemctl daemon-reload
-systemctl start web picky mine corosync dhcpcd named unnamed midnight
+systemctl start web picky mine corosync dhcpcd named unnamed midnight listed
 systemctl start --no-block once
 systemd-run --unit=100 --scope --slice=qemu env LD_PRELOAD=$library sleep 999 >/dev/null 2>&1 &
 systemd-run --unit=login --scope env LD_PRELOAD=$library sleep 999 >/dev/null 2>&1 &
@@ -49,10 +51,11 @@ def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) ->
         machine.put(tmp_path / "apt.sh", "/root/apt.sh")
         machine.put(deb, "/root/shared.deb")
         machine.must("sh", "-c", SET_UP)
-        started = "systemctl show -p InvocationID web corosync mine named unnamed stopped midnight"
+        started = "systemctl show -p InvocationID web corosync mine named unnamed stopped midnight listed"
         before = machine.must("sh", "-c", started).split()
         options = ("--restart-services", "--restart-except=mi*", "--inventory=none", "--only=nanny-demo-tls")
         options += ("--restart-also=named.service,web.service,stopped.service,midnight.service,absent.service,un*",)
+        options += ("--restart-also=listed.service",)
         foreseen = read(machine.run(["sh", "/root/apt.sh", "--dry-run", *options]).stdout)
         assert machine.must("sh", "-c", started).split() == before
         done = machine.run(["sh", "/root/apt.sh", *options])
@@ -70,4 +73,4 @@ def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) ->
     assert {item.name: item.why for item in notes.stale} == left | {"picky.service": "failed"}
     assert (done.exit_code, sorted(notes.restarted)) == (4, ["named.service", "web.service"])
     assert done.stderr.decode().endswith("these services did not start again: picky.service\n")
-    assert [old == new for old, new in zip(before, after, strict=True)] == [False, True, True, False, True, True, True]
+    assert [old == new for old, new in zip(before, after, strict=True)] == [False, True, True, False, *[True] * 4]
