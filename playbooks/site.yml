@@ -2,8 +2,8 @@
 # A control plane and agents that trust it, in one run; a second one changes nothing.
 #
 #   ansible-playbook playbooks/site.yml --inventory site-inventory.yml \
-#     --extra-vars control_plane_wheelhouse=dist/nanny-ops-0.3.0.tar \
-#     --extra-vars agent_package=dist/nanny-agent_0.3.0_amd64.deb
+#     --extra-vars control_plane_wheelhouse=dist/nanny-ops-0.4.0.tar \
+#     --extra-vars agent_package=dist/nanny-agent_0.4.0_amd64.deb
 #
 # The inventory has one host in the group control_plane, and those that get an agent in the group nodes. Those of them
 # that are in the group proxmox, too, get access to their cluster by nanny.ops.proxmox_access.
