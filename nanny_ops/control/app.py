@@ -207,8 +207,7 @@ def create_app(settings: Settings) -> FastAPI:
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.state.control = state
-    # The apps of a process share their routes: include_router would prepare them again for each app, for seconds.
-    app.routes.extend(routes.router.routes)
+    app.routes.extend(routes.ROUTES)
     problem.install(app, routes.ROUTERS)
     openapi.install(app)
     app.add_middleware(Gate, state=state)

@@ -1,6 +1,5 @@
 """All routes of the control plane: the API, then the console."""
 
-from fastapi import APIRouter
 from fastapi.routing import iter_route_contexts
 
 from nanny_ops.control.accounts.api import account as account_api
@@ -230,8 +229,6 @@ ROUTERS = (
     script_pages.router,
     missing.router,
 )
-router = APIRouter()
-for _included in ROUTERS:
-    router.include_router(_included)
-#: Listing the paths also makes FastAPI prepare the included routes, which would otherwise delay the first requests.
-PATHS = frozenset(route.path for route in iter_route_contexts(router.routes) if route.path)
+#: The routes as their routers made them. ``include_router`` would make each a second time, with all its validators.
+ROUTES = tuple(route for router in ROUTERS for route in router.routes)
+PATHS = frozenset(route.path for route in iter_route_contexts(ROUTES) if route.path)
