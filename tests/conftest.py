@@ -25,7 +25,7 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Principal
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import create_app, prepare
-from nanny_ops.control.http import state
+from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.scripts import signature
 from nanny_ops.control.settings import Settings
 from nanny_ops.lab.isolation import isolated
@@ -199,9 +199,9 @@ def empty_store(tmp_path_factory: pytest.TempPathFactory) -> Path:
 async def _agent_or_caller(request: Request) -> Principal:
     """Let the agent call the routes that only agents may call."""
     needs = request.scope["route"].dependant.dependencies if "route" in request.scope else ()
-    if any(needed.call is state.host_agent for needed in needs):
+    if any(needed.call is http_caller.host_agent for needed in needs):
         return HostAgent("a1", batch_site.TEAM, "pve1")
-    return (await state.session(request))[0]
+    return (await http_caller.session(request))[0]
 
 
 @pytest.fixture
@@ -216,7 +216,7 @@ def fleet(tmp_path: Path, now: datetime, empty_store: Path, monkeypatch: pytest.
     batch_site.build(control.database, now)
     control.database.write_now(lambda tx: agent_store.change(tx, "a1", features=list(ANNOUNCED)))
     control.database.start()
-    monkeypatch.setattr(state, "principal", _agent_or_caller)
+    monkeypatch.setattr(http_caller, "principal", _agent_or_caller)
     hashed = users.hash_password(PASSWORD)
     control.database.write_now(lambda tx: users.add(tx, EMAIL, "operator", hashed, now))
     client = TestClient(app, raise_server_exceptions=False)

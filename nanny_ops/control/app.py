@@ -27,10 +27,8 @@ from nanny_ops.control.db.database import Database, Tx, sqlite_url
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.worker import Worker
-from nanny_ops.control.http import openapi, problem, sub_path, subscription
+from nanny_ops.control.http import openapi, problem, sub_path
 from nanny_ops.control.http.address import VERSION_PREFIX
-from nanny_ops.control.http.middleware import Gate
-from nanny_ops.control.http.state import State
 from nanny_ops.control.http.streams import Streams
 from nanny_ops.control.investigations.action import Approvals
 from nanny_ops.control.investigations.investigator import Investigator
@@ -38,7 +36,9 @@ from nanny_ops.control.investigations.model import ModelAdvisor
 from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.llm.chain import ModelChain, make_provider
+from nanny_ops.control.middleware import Gate
 from nanny_ops.control.notifications.notifier import Notifier
+from nanny_ops.control.orders.api import subscription
 from nanny_ops.control.orders.driver import Driver
 from nanny_ops.control.orders.executor import Executor
 from nanny_ops.control.patching import update_supply
@@ -48,6 +48,7 @@ from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.scripts import scripts, signature
 from nanny_ops.control.scripts.signing import Signer, load_signer, new_signer
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.state import State
 from nanny_ops.control.support.limit import Limits
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import SettingsError

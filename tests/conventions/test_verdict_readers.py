@@ -12,7 +12,7 @@ READERS = (
     "control/console/*",
     "control/*/templates/*",
     "control/investigations/trigger.py",
-    "control/patching/availability.py",
+    "control/rollouts/availability.py",
     "control/patching/pages/*",
     "control/patching/snapshot_update.py",
     "control/reports/arrears.py",

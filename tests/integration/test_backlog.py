@@ -23,8 +23,8 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents.store import agent_store, metrics_store
 from nanny_ops.control.app import create_app
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.http.state import State
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.state import State
 from nanny_ops.protocol.text.clock import stamp
 from tests.integration.control.guide import LXC, METRICS
 

@@ -7,8 +7,8 @@ import pytest
 
 from nanny_ops.control.app import prepare
 from nanny_ops.control.db.database import Database, sqlite_url
-from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.rollouts import ring as rollout_ring
+from nanny_ops.control.rollouts.availability import Availability
 from tests.fakes.simulated_year import HOUR, Year
 
 pytestmark = pytest.mark.timeout(600)

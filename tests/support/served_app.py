@@ -20,7 +20,7 @@ from websockets.sync.client import ClientConnection, connect
 from nanny_ops.cli.operator.server.serve import bind, uvicorn_config
 from nanny_ops.control.accounts import users
 from nanny_ops.control.app import create_app
-from nanny_ops.control.http.state import State
+from nanny_ops.control.state import State
 from nanny_ops.control.support.limit import Limits
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import make_server

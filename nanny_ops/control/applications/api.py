@@ -5,9 +5,10 @@ from typing import Annotated
 from fastapi import Query
 
 from nanny_ops.control.applications import query as image_query
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.views.image import ImageRow, ImageState
 
 router = Router(prefix="/api/images", tags=["upkeep"])

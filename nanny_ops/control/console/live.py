@@ -10,7 +10,8 @@ from fastapi import Response
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.events.store import live_store
-from nanny_ops.control.http.state import AsPerson, Peer, State, is_still_authorized
+from nanny_ops.control.http.caller import AsPerson, Peer, is_still_authorized
+from nanny_ops.control.http.services import Services
 from nanny_ops.control.http.streams import Stream, StreamResponse
 from nanny_ops.errors import RateLimited, Unavailable
 
@@ -23,7 +24,7 @@ PAUSE, MAX_PAUSE = 0.2, 0.8
 LINGER = 30
 
 
-async def read_changes(control: State, position: tuple[int, ...] = ()) -> live_store.Changes:
+async def read_changes(control: Services, position: tuple[int, ...] = ()) -> live_store.Changes:
     """Return the present position, and what has changed since an earlier one."""
     return await control.database.read(lambda tx: live_store.after(tx, position, control.clock()))
 
@@ -31,7 +32,7 @@ async def read_changes(control: State, position: tuple[int, ...] = ()) -> live_s
 class Watcher:
     """Reads the logs once for all browsers of this process, as long as there are any."""
 
-    def __init__(self, control: State, position: tuple[int, ...]) -> None:
+    def __init__(self, control: Services, position: tuple[int, ...]) -> None:
         """Follow the logs from a position."""
         self._control, self._position = control, position
         self._listeners: dict[Stream, Person] = {}

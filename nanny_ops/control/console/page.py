@@ -19,8 +19,9 @@ from nanny_ops.control.console.asset import HEADERS
 from nanny_ops.control.console.form import FormState, parse
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.admission import Handler, admitted
+from nanny_ops.control.http.caller import person
 from nanny_ops.control.http.problem import from_validation
-from nanny_ops.control.http.state import State, person, state_of
+from nanny_ops.control.state import State, state_of
 from nanny_ops.errors import BadRequest, LoginFailed, NannyError, Unauthorized, ValidationFailed
 
 __all__ = ["TEAM_COOKIE", "AsVisit", "Visit", "make_router", "parse", "visit_of"]

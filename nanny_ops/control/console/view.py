@@ -19,7 +19,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console import asset, directory, display, navigation, terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.http import browser, sub_path
-from nanny_ops.control.http.state import state_of
+from nanny_ops.control.http.services import services_of
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import noun_for
 
@@ -34,7 +34,7 @@ class View:
     def __init__(self, request: Request) -> None:
         """Read the browser's preferences, and consume its pending notice."""
         self.request = request
-        self.now = getattr(request.state, "began", None) or state_of(request).clock()
+        self.now = getattr(request.state, "began", None) or services_of(request).clock()
         self.form: FormState = getattr(request.state, "refused", None) or FormState()
         self.csrf = browser.csrf_token(request)
         #: The idempotency key of forms that place an order.
@@ -99,7 +99,7 @@ def render(request: Request, person: Person | None, name: str, values: Mapping[s
         text = TEMPLATES.get_template(name).render({"person": person, **values})
     finally:
         _VIEW.reset(token)
-    text = sub_path.in_page(text, sub_path.prefix_of(state_of(request).settings))
+    text = sub_path.in_page(text, sub_path.prefix_of(services_of(request).settings))
     error = view.form.error
     status = getattr(error, "operator_status", error.status) if error else 200
     return HTMLResponse(text.encode(errors="replace"), status, error.headers if error else None)

@@ -1,1 +1,1 @@
-"""What all routes share: middleware, authentication, errors, paging, streams and the OpenAPI document."""
+"""What all routes share: authentication, errors, paging, streams and the OpenAPI document."""

@@ -9,8 +9,9 @@ from nanny_ops.control.accounts import tickets
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.address import VERSION_PREFIX
+from nanny_ops.control.http.caller import peer_of, person, reader
 from nanny_ops.control.http.limit import admit
-from nanny_ops.control.http.state import peer_of, person, reader, state_of
+from nanny_ops.control.http.services import services_of
 from nanny_ops.control.settings import is_loopback
 from nanny_ops.control.support.limit import EXECUTION
 from nanny_ops.errors import TokenInvalid
@@ -20,7 +21,7 @@ STREAM_COOKIE, STREAM_PATH = "nanny_stream", "/api/events"
 
 def count_request(request: Request, caller: str) -> None:
     """Count a request against the general limit of a user or an address. Raises RateLimited."""
-    control = state_of(request)
+    control = services_of(request)
     admit(request.scope, control.limits.hit(control.settings.rate_limit_requests, "general", caller))
 
 
@@ -36,7 +37,7 @@ async def _user(request: Request) -> Person:
 
 async def _chat_user(request: Request) -> Person:
     person = await reader(request)
-    admit(request.scope, state_of(request).limits.hit(EXECUTION, "execution", person.id))
+    admit(request.scope, services_of(request).limits.hit(EXECUTION, "execution", person.id))
     return person
 
 
@@ -44,7 +45,7 @@ async def _listener(
     request: Request,
     ticket: Annotated[str, Query(max_length=2048, description="From POST /api/auth/ticket, instead of a token")] = "",
 ) -> Person:
-    control, cookie = state_of(request), request.cookies.get(STREAM_COOKIE, "")
+    control, cookie = services_of(request), request.cookies.get(STREAM_COOKIE, "")
     if ticket:
         request.state.token = await _redeem(request, ticket, cookie)
     elif cookie and "authorization" not in request.headers and not browser.session_token(request):
@@ -54,7 +55,7 @@ async def _listener(
 
 async def _redeem(request: Request, ticket: str, cookie: str) -> str:
     """Return a ticket's token. An EventSource reconnects with its used ticket, so the first response sets a cookie."""
-    control = state_of(request)
+    control = services_of(request)
     keyring, now = control.sessions.keyring, control.clock()
     try:
         token = await tickets.redeem(control.database, keyring, ticket, now)
@@ -70,7 +71,7 @@ async def _redeem(request: Request, ticket: str, cookie: str) -> str:
 
 async def _anonymous(request: Request) -> None:
     """Sign in a local client without credentials, unless it is a page of a site that is not authorized."""
-    control = state_of(request)
+    control = services_of(request)
     if not (control.settings.anonymous_chat and is_loopback(control.settings.host) and browser.is_local(request)):
         return
     has_cookie = STREAM_COOKIE in request.cookies or browser.session_token(request)

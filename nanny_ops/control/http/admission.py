@@ -12,8 +12,9 @@ from starlette.datastructures import MutableHeaders
 
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.body_limit import SIGN_IN, BodyLimit, limit_of
+from nanny_ops.control.http.caller import authenticate, only_agent, only_person
 from nanny_ops.control.http.request_body import check_json, read_of, replay
-from nanny_ops.control.http.state import authenticate, only_agent, only_person, state_of
+from nanny_ops.control.http.services import services_of
 from nanny_ops.errors import TooLarge, Unauthorized
 
 Handler = Callable[[Request], Coroutine[Any, Any, Response]]
@@ -51,7 +52,7 @@ class AnyTypeRoute(APIRoute):
 
 async def admitted(request: Request, path: str, *, strangers: bool = False) -> Request:
     """Return the request with a body that may be parsed. Raises as :func:`read_body`."""
-    if request.method in browser.SAFE_METHODS or (limit := limit_of(path, state_of(request).settings)) is None:
+    if request.method in browser.SAFE_METHODS or (limit := limit_of(path, services_of(request).settings)) is None:
         return request
     body = await read_body(request, limit, strangers=strangers)
     request.state.is_admitted = True
@@ -89,5 +90,5 @@ async def _check_sender(request: Request, limit: BodyLimit) -> None:
 
 
 def _is_anonymous_chat(request: Request) -> bool:
-    is_allowed = state_of(request).settings.anonymous_chat and request.scope["path"] == "/api/messages"
+    is_allowed = services_of(request).settings.anonymous_chat and request.scope["path"] == "/api/messages"
     return is_allowed and browser.is_local(request)

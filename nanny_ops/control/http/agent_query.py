@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.http.state import State
+from nanny_ops.control.http.services import Services
 from nanny_ops.errors import Conflict
 
 T = TypeVar("T")
@@ -22,7 +22,7 @@ class _PolicyRefusal(Exception):
         self.reported_at = reported_at
 
 
-async def place(control: State, step: Callable[[Tx], T]) -> T:
+async def place(control: Services, step: Callable[[Tx], T]) -> T:
     """Run a step that places orders and return its result.
 
     If a reported policy forbids one, its agent is asked for the current policy and the step is run again.
@@ -35,13 +35,13 @@ async def place(control: State, step: Callable[[Tx], T]) -> T:
     return await _run(control, control.database.write, step, finish)
 
 
-async def plan(control: State, step: Callable[[Tx], T]) -> T:
+async def plan(control: Services, step: Callable[[Tx], T]) -> T:
     """Do the same for a read-only step, which blocks no writes."""
     return await _run(control, control.database.read, step, lambda _tx, _ordered: None)
 
 
 async def _run(
-    control: State,
+    control: Services,
     run: Callable[[Callable[[Tx], T]], Awaitable[T]],
     step: Callable[[Tx], T],
     finish: Callable[[Tx, Collection[str]], None],
@@ -66,7 +66,7 @@ async def _run(
     return await run(partial(attempt, final=True))
 
 
-def _request_rights_check(control: State, tx: Tx, ordered: Collection[str]) -> None:
+def _request_rights_check(control: Services, tx: Tx, ordered: Collection[str]) -> None:
     """Ask each agent at most once a minute: a reading of Proxmox VE costs more than an order."""
     now = control.clock()
     due = {agent_id for agent_id in ordered if not control.rights_requests.of(agent_id, now.timestamp())}
@@ -76,7 +76,7 @@ def _request_rights_check(control: State, tx: Tx, ordered: Collection[str]) -> N
         query_service.request_rights_check(tx, due, now)
 
 
-async def _await_policies(control: State, reported_at: dict[str, datetime]) -> None:
+async def _await_policies(control: Services, reported_at: dict[str, datetime]) -> None:
     """Ask agents for their policies and wait until all have answered or the timeout expires."""
     await control.database.write(lambda tx: query_service.ask(tx, reported_at, "policy", control.clock()))
     left, until = set(reported_at), asyncio.get_running_loop().time() + TIMEOUT

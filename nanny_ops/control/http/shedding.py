@@ -7,7 +7,8 @@ from starlette.requests import Request
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import overload
-from nanny_ops.control.http.state import State, bearer
+from nanny_ops.control.http.caller import bearer
+from nanny_ops.control.http.services import Services
 from nanny_ops.errors import NannyError, RateLimited
 
 #: By method and path.
@@ -18,7 +19,7 @@ DEFERRABLE = {
 }
 
 
-async def refusal(request: Request, control: State, kind: overload.Deferrable) -> RateLimited | None:
+async def refusal(request: Request, control: Services, kind: overload.Deferrable) -> RateLimited | None:
     """Return the error for a request that has to wait; None for one that its route answers."""
     try:
         caller, _ = await control.sessions.resolve(bearer(request.headers.get("authorization")), control.clock())

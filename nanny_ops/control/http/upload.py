@@ -10,7 +10,7 @@ from typing import Any, BinaryIO
 from fastapi import Request
 from starlette.requests import ClientDisconnect
 
-from nanny_ops.control.http.state import State
+from nanny_ops.control.http.services import Services
 from nanny_ops.errors import BadRequest, TooLarge, Unavailable
 
 #: Seconds that one upload may take.
@@ -25,7 +25,7 @@ BODY: dict[str, Any] = {
 
 
 @contextmanager
-def scratch_file(control: State, noun: str) -> Iterator[BinaryIO]:
+def scratch_file(control: Services, noun: str) -> Iterator[BinaryIO]:
     """Yield a file for an upload; on a full disk, creating, writing and closing it may fail."""
     try:
         with tempfile.TemporaryFile(dir=control.settings.data_dir) as file:

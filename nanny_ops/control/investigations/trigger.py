@@ -20,7 +20,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.store import availability_store
+from nanny_ops.control.rollouts.store import availability_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.agents.feature import INVESTIGATION

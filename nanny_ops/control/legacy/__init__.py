@@ -3,7 +3,7 @@
 These agents send no result of a reboot; :mod:`~nanny_ops.control.legacy.reboot` derives one from uptimes.
 
 No lower layer imports this package: the app gives it to the API as its
-:class:`~nanny_ops.control.http.state.Translator`, and calls :func:`register`.
+:class:`~nanny_ops.control.state.Translator`, and calls :func:`register`.
 """
 
 from nanny_ops.control.agents import capability

@@ -22,9 +22,10 @@ from nanny_ops.control.agents.api.enrollment import enroll_agent
 from nanny_ops.control.agents.enrollment import REFRESH_DAYS
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.http.caller import host_agent, peer_of, person
 from nanny_ops.control.http.problem import flat, from_validation
-from nanny_ops.control.http.state import Take, host_agent, peer_of, person, set_dialect, state_of
 from nanny_ops.control.legacy.metrics import LegacyMetrics, to_reading
+from nanny_ops.control.state import Take, set_dialect, state_of
 from nanny_ops.errors import (
     AccessDenied,
     AuthorizationPending,

@@ -9,9 +9,9 @@ from fastapi import Request, Response
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.caller import AsAgent, AsAnyone
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsAnyone, Control, outputs_of
 from nanny_ops.control.legacy import order as legacy_order
 from nanny_ops.control.legacy import reboot as legacy_reboot
 from nanny_ops.control.orders import lifecycle
@@ -22,6 +22,7 @@ from nanny_ops.control.orders.store.output_store import Stream
 from nanny_ops.control.patching import result
 from nanny_ops.control.patching.api import result as result_api
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.state import Control, outputs_of
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.reboot import RebootAnswer, RebootFailure
 

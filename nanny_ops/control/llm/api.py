@@ -6,8 +6,8 @@ from pydantic import BaseModel, Field, StrictBool
 
 from nanny_ops.control.http.access import AsUser
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control
 from nanny_ops.control.llm import cache as llm_cache
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.views.llm_cache import CacheChanged, CacheCleared, CacheStats, ModelConfig
 
 router = Router(prefix="/api/llm-cache", tags=["model cache"])

@@ -14,7 +14,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.store import availability_store
+from nanny_ops.control.rollouts.store import availability_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.drain import ClusterReading, DrainResult, DrainSpec, spec_problem
 from nanny_ops.protocol.order import Order

@@ -10,8 +10,8 @@ from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
-from nanny_ops.control.patching.availability import Availability, Obstacle
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.rollouts.availability import Availability, Obstacle
 from nanny_ops.protocol.drain import Gate, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 

@@ -3,12 +3,13 @@
 from typing import Any
 
 from nanny_ops.control.accounts import audit
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.notifications import message, outbox, sender
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.notification import (
     DeliveryStatus,
     NotificationChange,

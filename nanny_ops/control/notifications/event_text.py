@@ -9,8 +9,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import outlook
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.target_item import package_lines
@@ -134,11 +134,11 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     first = [detail.get("reason") or detail.get("error") or ""]
     kept = 0
     if patch and verdict and (verdict.breakage or verdict.marks()):
-        headlines = outlook.headlines(tx, patch, verdict)
+        headlines = next_steps.headlines(tx, patch, verdict)
         happened, first = happened + _but(verdict), [*headlines, *verdict.further()]
         if verdict.breakage:
             kept = len(headlines)
-            lines = [] if patch.outcome == Outcome.ROLLED_BACK and outlook.goes_on(tx, patch) else lines
+            lines = [] if patch.outcome == Outcome.ROLLED_BACK and next_steps.goes_on(tx, patch) else lines
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
     if detail.get("planned"):

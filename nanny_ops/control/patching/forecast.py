@@ -25,12 +25,12 @@ from nanny_ops.control.patching import (
     backup_storage,
     forecast_protection,
     guest_disks,
-    hold_proposal,
     image,
     package_pattern,
     script_support,
 )
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield, token_gap
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.scripts import scripts

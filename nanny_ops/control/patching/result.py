@@ -21,13 +21,13 @@ from nanny_ops.control.patching import (
     loss,
     offered,
     package,
-    setback,
     snapshot_update,
     status_update,
     unprotected,
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -210,7 +210,7 @@ def ingest(
     is_complete = has_looked and listed and package.covers_all_packages(ended)
     status_update.remember(tx, ended, report, now, is_complete=is_complete)
     if ended.spec.mode == "apply":
-        setback.record(tx, ended, patch_verdict.of(ended))
+        failure_history.record(tx, ended, patch_verdict.of(ended))
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
 

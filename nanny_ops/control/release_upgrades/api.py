@@ -5,12 +5,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 from fastapi import Body, Query, Response
 
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, strict
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.release_upgrades import table, upgrade
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.readiness import FleetCheck, ReadinessRow, State
 from nanny_ops.protocol.release_upgrade import ReleaseUpgradeRequest

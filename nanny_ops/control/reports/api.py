@@ -1,10 +1,11 @@
 """Reports of schedules' runs, rollouts and node maintenance runs."""
 
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.report import ReportSummary, WorkReport
 
 router = Router(prefix="/api/reports", tags=["reports"])

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching import hold_back
-from nanny_ops.control.patching.hold_back import HeldBack
-from nanny_ops.control.patching.setback import Setback
+from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.held_versions import HeldBack
+from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.control.patching.suspect import MAX_FAILURES
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import request_of
@@ -38,7 +38,7 @@ def items(tx: Tx, subject: Subject) -> list[ReportItem]:
     """Return what the next run will leave out or hold back on the targets of a report, as it stands now."""
     if subject.parent is None or subject.parent.kind != "rollout" or not request_of(subject.parent).continues:
         return []
-    if not (held_back := HeldBack(tx, subject.team_id)).setbacks:
+    if not (held_back := HeldBack(tx, subject.team_id)).histories:
         return []
     targets = rollout_store.target_page(tx, subject.parent_id, MAX_TARGETS, 0)[0]
     pending = {
@@ -58,7 +58,7 @@ def items(tx: Tx, subject: Subject) -> list[ReportItem]:
     return found
 
 
-def _of_target(target: Target, own: Setback, held: list[PlannedPackage]) -> Iterator[ReportItem]:
+def _of_target(target: Target, own: FailureHistory, held: list[PlannedPackage]) -> Iterator[ReportItem]:
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
     guest = target.target.partition(":")[2]
     patch = "patch it yourself" if target.target.startswith("host") else f"run 'nanny-ops patch {guest}'"
@@ -78,13 +78,13 @@ def _of_target(target: Target, own: Setback, held: list[PlannedPackage]) -> Iter
         yield _held(target.name, own, held, patch)
 
 
-def _held(name: str, own: Setback, held: list[PlannedPackage], patch: str) -> ReportItem:
+def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str) -> ReportItem:
     search, versions = own.search, [(item.name, item.version) for item in held]
     lines, advice = [], ""
     if blamed := [version for version in versions if version in search.blamed]:
-        lines.append(f"Suspected of having broken it: {hold_back.describe(blamed)}.")
+        lines.append(f"Suspected of having broken it: {held_versions.describe(blamed)}.")
     if guessed := [version for version in versions if version not in search.blamed]:
-        lines.append(f"The cause is not known yet, and may be among these: {hold_back.describe(guessed)}.")
+        lines.append(f"The cause is not known yet, and may be among these: {held_versions.describe(guessed)}.")
     if fixes := [item.name for item in held if item.security]:
         lines.append(f"Security fixes among them: {join_names(fixes)}.")
     if guessed and search.has_given_up:

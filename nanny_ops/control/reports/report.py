@@ -12,7 +12,7 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import hold_proposal, outlook
+from nanny_ops.control.patching.failure import hold_proposal, next_steps
 from nanny_ops.control.reports import arrears, gains, held_back, images, patched, release_upgrades, results, wording
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.results import DONE, Result
@@ -207,10 +207,10 @@ def _problems(tx: Tx, targets: Sequence[ReportTarget], proposed: Collection[str]
         further = verdict.further()
         further += [f"Undone: {line}" for line in package_lines(item.security, item.others, ())] if is_undone else []
         if patch is not None and patch.kind == "patch":
-            first = outlook.headlines(tx, patch, verdict)
+            first = next_steps.headlines(tx, patch, verdict)
             if is_undone and verdict.level not in DOWN:
                 first = first[1:]  # its status says that it was rolled back
-                advice = RESTORED if outlook.goes_on(tx, patch) else advice
+                advice = RESTORED if next_steps.goes_on(tx, patch) else advice
         if item.order_id in proposed:
             advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
         status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"

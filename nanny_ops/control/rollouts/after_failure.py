@@ -7,13 +7,14 @@ from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, options, repair, script_support, setback
-from nanny_ops.control.patching.availability import Availability
-from nanny_ops.control.patching.hold_back import HeldBack
+from nanny_ops.control.patching import image, options, script_support
+from nanny_ops.control.patching.failure import failure_history, repair_check
+from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.rollouts import backup_check
+from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.scripts import scripts
@@ -37,18 +38,18 @@ def check_before(
     held_back = held_back_of(run)
     own = held_back.of(target.place)
     if own.is_hopeless:
-        raise Conflict(repair.left_out(own))
+        raise Conflict(repair_check.left_out(own))
     if own.damage:
-        probes = repair.probes(run.tx, own.damage, run.request.policy, machine)
+        probes = repair_check.probes(run.tx, own.damage, run.request.policy, machine)
         if probes is not None and check is None:
             return replace(child, request=child.request | AS_CHECK | {"probes": probes, "dry_run_probes": bool(probes)})
-        if probes is None or check is None or not repair.is_shown(run.tx, own.damage, check):
-            raise Conflict(repair.left_out(own))
-        setback.repaired(run.tx, target.place)
+        if probes is None or check is None or not repair_check.is_shown(run.tx, own.damage, check):
+            raise Conflict(repair_check.left_out(own))
+        failure_history.repaired(run.tx, target.place)
         run.held_back = None
-    if any(item.damage for item in held_back.setbacks.values()):
+    if any(item.damage for item in held_back.histories.values()):
         fleet = Availability(run.tx, target.team_id, run.request.service_tags, run.now)
-        if reason := repair.of_partner(fleet, machine, held_back.setbacks):
+        if reason := fleet.partner_to_repair(machine, held_back.histories):
             raise Conflict(reason)
     status = patch_status_store.find(run.tx, *target.place)
     is_stale = ((status and status.looked_at) or EPOCH) < held_back.since
@@ -105,7 +106,7 @@ def _selected(run: Run, child: StoredOrder, excluded: list[str]) -> list[str]:
 
 
 def _holds(run: Run, target: Target, child: StoredOrder) -> list[Hold]:
-    if not held_back_of(run).setbacks:
+    if not held_back_of(run).histories:
         return []
     pending = [(row.name, row.candidate) for row in package_store.pending_of(run.tx, child.agent_id, child.target)]
     return [

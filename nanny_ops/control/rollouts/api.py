@@ -10,9 +10,9 @@ from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.fleet.api.exposition import TEXT
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import KEY_LENGTH
 from nanny_ops.control.patching import options
@@ -20,6 +20,7 @@ from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import metrics as schedule_metrics
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.rollout import (
     MAX_RINGS,
     PlanApprovalRequest,

@@ -6,7 +6,8 @@ the control plane do this: who names a storage may want the backup for its own s
 
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import backup_storage, forecast_protection, image, setback
+from nanny_ops.control.patching import backup_storage, forecast_protection, image
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -22,7 +23,7 @@ def applies(run: Run, target: Target, child: StoredOrder) -> bool:
         return False
     if policy.update_images and image.pending(run.tx, patch_status_store.find(run.tx, *target.place)):
         return False
-    if run.request.continues and setback.of(patch_status_store.find(run.tx, *target.place)).damage:
+    if run.request.continues and failure_history.of(patch_status_store.find(run.tx, *target.place)).damage:
         return False  # its check has to bring probes
     guest = proxmox_store.known_guest(run.tx, target.scope, child.vmid) if child.vmid else None
     if guest is None or not child.request_as(PatchSpec).backup_storage:

@@ -10,13 +10,14 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching import cve, estimate, hold, hold_back, image, repair
-from nanny_ops.control.patching.availability import Availability
+from nanny_ops.control.patching import cve, estimate, hold, image
+from nanny_ops.control.patching.failure import held_versions, repair_check
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.rollouts import image_limit
+from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
@@ -44,7 +45,7 @@ class Planner:
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._exceptions = hold_store.active(tx, team_id, now)
-        self._held_back = hold_back.HeldBack(tx, team_id)
+        self._held_back = held_versions.HeldBack(tx, team_id)
         self._first_seen: dict[str, dict[str, datetime]] = {}
         self._wanted: dict[str, bool] = {}
         self._scope = ""
@@ -106,7 +107,7 @@ class Planner:
         self, place: estimate.Place, packages: list[PlannedPackage]
     ) -> tuple[list[PlannedPackage], list[PlannedPackage]]:
         """Return the packages that are installed, and those that are held back after a failure."""
-        if not (self._terms.continues and self._held_back.setbacks):
+        if not (self._terms.continues and self._held_back.histories):
             return packages, []
         held = dict(self._held_back.on(place, ((item.name, item.version) for item in packages)).keys())
         return [item for item in packages if item.name not in held], [item for item in packages if item.name in held]
@@ -115,11 +116,11 @@ class Planner:
         """Return why a target may fail for a reason that is known already."""
         own, continues = self._held_back.of(machine.place), self._terms.continues
         if continues and own.is_hopeless:
-            return repair.left_out(own)
+            return repair_check.left_out(own)
         if own.damage:
             left = " It is left out unless a check shows it healthy." if continues else ""
             return f"It needs attention since its patch of {own.broken_at:%Y-%m-%d}.{left}"
-        if continues and (partner := repair.of_partner(self.fleet, machine, self._held_back.setbacks)):
+        if continues and (partner := self.fleet.partner_to_repair(machine, self._held_back.histories)):
             return partner
         if own.search.blamed or own.search.pool:
             return f"Its patch of {own.broken_at:%Y-%m-%d} broke it."

@@ -6,13 +6,13 @@ from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import setback
-from nanny_ops.control.patching.availability import Availability
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import tested as rollout_tested
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.canary import PRODUCTION
 from nanny_ops.control.rollouts.ring import OWN_RING
 from nanny_ops.control.rollouts.state import Run
@@ -75,7 +75,10 @@ def _replace_failed(run: Run, fleet: Availability) -> None:
 
 def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
     """Return whether a canary was rolled back for a version that is held back now, or that no other target wants."""
-    verdict, search = rollout_verdict.of(canary), setback.of(patch_status_store.find(run.tx, *canary.place)).search
+    verdict, search = (
+        rollout_verdict.of(canary),
+        failure_history.of(patch_status_store.find(run.tx, *canary.place)).search,
+    )
     if verdict.level != "failed" or not verdict.reason(Outcome.ROLLED_BACK):
         return False
     if not search.pool:

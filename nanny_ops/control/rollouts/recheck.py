@@ -13,10 +13,10 @@ from datetime import datetime, timedelta
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verification, window
+from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import RECHECK, Target

@@ -10,11 +10,11 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import loss, unprotected
-from nanny_ops.control.patching.hold_back import HeldBack
-from nanny_ops.control.patching.store.availability_store import LockedGuest, locked_guests
+from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
+from nanny_ops.control.rollouts.store.availability_store import LockedGuest, locked_guests
 from nanny_ops.control.rollouts.store.rollout_store import Progress, ReasonCode, RingProgress
 from nanny_ops.control.rollouts.tested import Tested
 from nanny_ops.protocol.operation import Outcome, Status

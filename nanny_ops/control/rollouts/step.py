@@ -10,13 +10,13 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.orders import lifecycle, watched
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import idle_canary, lock, recheck, window
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target

@@ -10,12 +10,12 @@ from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate, kernel
-from nanny_ops.control.patching.availability import Availability, Obstacle
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import backup_check, lock, verification, version_limit
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.availability import Availability, Obstacle
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target

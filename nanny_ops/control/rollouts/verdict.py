@@ -5,7 +5,7 @@ from collections.abc import Collection
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.rollouts import setback as rollout_setback
+from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic.judge import Facts, judge
@@ -45,7 +45,7 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
         snapshot_store.keep_of_order(tx, target.orders["patch"])
     target.verdict = patch_verdict.to_stored(verdict)
     rollout_store.save_target(tx, target)
-    rollout_setback.record(tx, terms, target, verdict)
+    failure_recording.record(tx, terms, target, verdict)
 
 
 def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, reason: str) -> None:

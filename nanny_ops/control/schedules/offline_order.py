@@ -16,8 +16,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate
-from nanny_ops.control.patching.availability import Availability
 from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules.store import offline_schedule_store

@@ -13,13 +13,12 @@ from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance import verdict as maintenance_verdict
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import setback
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.rollouts import failure_recording, lock
 from nanny_ops.control.rollouts import kind as rollout_kind
-from nanny_ops.control.rollouts import lock
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
-from nanny_ops.control.rollouts import setback as rollout_setback
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run as RolloutRun
 from nanny_ops.control.rollouts.store import rollout_store
@@ -192,8 +191,8 @@ def _end_failed(tx: Tx, schedule: Schedule, now: datetime) -> None:
         return
     run = RolloutRun.load(tx, earlier, now)
     for target in rollout_store.in_state(tx, run.progress, "failed"):  # an earlier release has recorded nothing
-        if not setback.of(patch_status_store.find(tx, *target.place)).order_id:
-            rollout_setback.record(tx, run.request, target, rollout_verdict.of(target))
+        if not failure_history.of(patch_status_store.find(tx, *target.place)).order_id:
+            failure_recording.record(tx, run.request, target, rollout_verdict.of(target))
     rollout_kind.abort(run, f"{run.order.reason} The next run of its schedule has taken over.")
 
 

@@ -6,10 +6,11 @@ from typing import Annotated, Any, ClassVar
 from fastapi import Body, Path, Query, Response
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.schedules import conflict
+from nanny_ops.control.state import Control, State
 from nanny_ops.control.support.computation import compute
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import occurrence, window_service

@@ -21,11 +21,11 @@ from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.accounts.sessions import Sessions
 from nanny_ops.control.app import create_app, make_state, prepare
 from nanny_ops.control.db.database import CLOSED, Database, Tx, _Work
-from nanny_ops.control.http.middleware import Gate
-from nanny_ops.control.http.state import State
 from nanny_ops.control.http.streams import Streams
+from nanny_ops.control.middleware import Gate
 from nanny_ops.control.scripts import signature
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.state import State
 from nanny_ops.errors import Unavailable
 from tests.fakes.life import Fate, Killed, Life, grave, never
 from tests.fakes.virtual_time import VirtualClock

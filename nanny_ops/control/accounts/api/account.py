@@ -13,10 +13,11 @@ from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.accounts.store.user_store import User as Row
 from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.state import Control, State
 from nanny_ops.control.support.limit import LOGIN
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.user import LeftBehind, NewPassword, PasswordAnswer, User, UserChange, UserRequest

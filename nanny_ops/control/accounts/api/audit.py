@@ -8,9 +8,10 @@ from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.store import audit_store
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.views.audit import AuditEntry
 

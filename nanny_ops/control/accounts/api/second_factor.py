@@ -13,9 +13,10 @@ from nanny_ops.control.accounts.api.user import Password, check_password
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.second_factor import Pending
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.caller import AsPerson, set_caller
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State, set_caller, state_of
+from nanny_ops.control.state import Control, State, state_of
 from nanny_ops.control.support.limit import LOGIN
 from nanny_ops.errors import CodeRefused, Forbidden, NannyError
 from nanny_ops.protocol.agents.metrics import Accepted

@@ -16,11 +16,12 @@ from nanny_ops.control.accounts.api.user import set_session_cookie
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
 from nanny_ops.control.http.admission import Handler, Route
+from nanny_ops.control.http.caller import Peer, set_caller
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.start_page import prefers_html
-from nanny_ops.control.http.state import Control, Peer, set_caller, state_of
 from nanny_ops.control.settings import is_loopback, origin_of
+from nanny_ops.control.state import Control, state_of
 from nanny_ops.control.support.limit import LOGIN
 from nanny_ops.errors import BadRequest, Forbidden, NannyError, ServiceFailed, ValidationFailed
 from nanny_ops.protocol.user import SessionTokens

@@ -9,9 +9,10 @@ from nanny_ops.control.accounts import tokens
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import token_store
 from nanny_ops.control.accounts.tokens import FLEET, OWN
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.token import EnrollmentTokenRequest, Token, TokenIssued, TokenRequest
 
 router = Router(prefix="/api", tags=["tokens"])

@@ -12,19 +12,10 @@ from nanny_ops.control.accounts.second_factor import Method, Pending
 from nanny_ops.control.accounts.store import second_factor_store, user_store
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import count_request
+from nanny_ops.control.http.caller import AsPerson, AsSession, peer_of, reader, session, set_caller, token_of
 from nanny_ops.control.http.limit import add_quota_headers, admit
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import (
-    AsPerson,
-    AsSession,
-    Control,
-    peer_of,
-    reader,
-    session,
-    set_caller,
-    state_of,
-    token_of,
-)
+from nanny_ops.control.state import Control, state_of
 from nanny_ops.control.support.limit import LOGIN
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.agents.metrics import Accepted

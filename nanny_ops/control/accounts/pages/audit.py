@@ -7,7 +7,8 @@ from fastapi import Response
 from nanny_ops.control.accounts.api import audit as audit_api
 from nanny_ops.control.accounts.api.audit import Word
 from nanny_ops.control.accounts.store import user_store
-from nanny_ops.control.console import directory, mention
+from nanny_ops.control.activity import mention
+from nanny_ops.control.console import directory
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.http.page import Paging

@@ -18,7 +18,7 @@ from nanny_ops.control.console.form_values import read_record
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.limit import admit
-from nanny_ops.control.http.state import state_of
+from nanny_ops.control.state import state_of
 from nanny_ops.control.support.limit import LOGIN
 from nanny_ops.errors import Forbidden, LoginFailed, TokenExpired
 

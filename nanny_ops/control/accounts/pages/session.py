@@ -12,7 +12,7 @@ from nanny_ops.control.accounts.pages.second_factor import ask_for_code
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import TEAM_COOKIE, AsVisit, make_router
 from nanny_ops.control.http import browser
-from nanny_ops.control.http.state import state_of
+from nanny_ops.control.state import state_of
 from nanny_ops.errors import CodeRequired, SecondFactorMissing
 
 router = make_router(public=True)

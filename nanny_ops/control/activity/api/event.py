@@ -7,13 +7,14 @@ from fastapi import Header, Query, Request
 
 from nanny_ops.control.activity import event as activity_event
 from nanny_ops.control.events.fleet_events import KINDS, TOPIC, subject
+from nanny_ops.control.http.caller import AsPerson, Peer, is_still_authorized
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import check_choice
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, Peer, is_still_authorized
 from nanny_ops.control.http.streams import SHARED_LIFETIME, StreamResponse, notice, with_id
 from nanny_ops.control.orders.api.realtime import STREAM, position_of
+from nanny_ops.control.state import Control
 from nanny_ops.control.support.limit import Quota
 from nanny_ops.errors import RateLimited
 from nanny_ops.protocol.views.fleet import FleetEvent

@@ -20,14 +20,15 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.activity import watch
 from nanny_ops.control.activity.api.event import PER_PERSON
 from nanny_ops.control.activity.watch import PAST_END, Noun, Reader
+from nanny_ops.control.http.caller import AsAgent, AsPerson, Peer, person
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.log_response import LogResponse
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsPerson, Control, Peer, State, outputs_of, person
 from nanny_ops.control.http.streams import HEADERS, PING, SHARED_LIFETIME, Stream, StreamResponse, greeting
 from nanny_ops.control.orders.api.realtime import STREAM, position_of
 from nanny_ops.control.patching import result
+from nanny_ops.control.state import Control, State, outputs_of
 from nanny_ops.control.support.limit import Quota
 from nanny_ops.errors import NannyError, RateLimited
 from nanny_ops.protocol.agents.realtime import HEARTBEAT, RETRY_MS

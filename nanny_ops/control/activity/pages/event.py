@@ -4,9 +4,10 @@ from typing import Any
 
 from fastapi import Response
 
+from nanny_ops.control.activity import mention
 from nanny_ops.control.activity.api import event as event_api
 from nanny_ops.control.activity.order_history import NamedOrder
-from nanny_ops.control.console import directory, display, mention, terms
+from nanny_ops.control.console import directory, display, terms
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.events.fleet_events import KINDS
 from nanny_ops.control.http.page import Paging

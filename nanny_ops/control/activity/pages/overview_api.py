@@ -4,8 +4,9 @@ from nanny_ops.control.activity import overview
 from nanny_ops.control.activity.pages import attention
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.overview import Attention, FleetOverview, NextRun
 
 router = Router(prefix="/api", tags=["proxmox"])

@@ -8,8 +8,9 @@ from pydantic import BaseModel, StrictInt
 from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.admin.runtime_setting import RuntimeSetting
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 
 router = Router(prefix="/api", tags=["settings"])
 

@@ -10,8 +10,9 @@ from pydantic import BaseModel
 from nanny_ops import __version__
 from nanny_ops.control.admin.dependency import Checker, Dependency, DependencyReport, check_database, storage_problem
 from nanny_ops.control.http import browser
+from nanny_ops.control.http.caller import person
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control, State, person
+from nanny_ops.control.state import Control, State
 from nanny_ops.errors import Unavailable
 from nanny_ops.protocol.text.clock import stamp
 

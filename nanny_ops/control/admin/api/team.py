@@ -11,9 +11,10 @@ from nanny_ops.control.accounts.api.account import EndLeftBehind, forget_tokens,
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State, outputs_of
+from nanny_ops.control.state import Control, State, outputs_of
 from nanny_ops.protocol.team import (
     AgentMove,
     AgentsMoved,

@@ -9,9 +9,10 @@ from nanny_ops.control.advisories import acceptance, totals
 from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.store import acceptance_store
 from nanny_ops.control.advisories.store.exposure_store import TotalFilter
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.cve import (
     Coverage,
     Cve,

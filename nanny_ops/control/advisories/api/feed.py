@@ -9,9 +9,10 @@ from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.refresh import Delivery
 from nanny_ops.control.http import upload
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.errors import Conflict, Forbidden
 from nanny_ops.protocol.cve import AdvisoryFeed
 from nanny_ops.protocol.logic.package_list import plain

@@ -11,9 +11,10 @@ from prometheus_client import CONTENT_TYPE_LATEST
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import metrics as cve_metrics
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.reports import cve_file, cve_report, period
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.cve import normalize
 from nanny_ops.protocol.cve_report import CveReport, Format
 

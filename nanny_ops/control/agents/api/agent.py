@@ -11,12 +11,13 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import agent_decision, agent_problem
+from nanny_ops.control.http.caller import AsAgent, AsAnyone, AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsAnyone, AsPerson, Control, State
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.agents import agent as wire
 from nanny_ops.protocol.agents.agent import AgentDetail
 from nanny_ops.protocol.agents.enrollment import AgentStatus

@@ -5,10 +5,11 @@ from typing import Annotated, Any
 from fastapi import Body, Query, Request
 
 from nanny_ops.control.agents import enrollment
+from nanny_ops.control.http.caller import AsAgent, AsPerson, AsSession, Peer, bearer, person, set_caller
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsPerson, AsSession, Control, Peer, bearer, person, set_caller
+from nanny_ops.control.state import Control
 from nanny_ops.control.support.limit import DEVICE_DECIDE, DEVICE_START
 from nanny_ops.protocol.agents.enrollment import (
     AgentIdentity,

@@ -13,9 +13,10 @@ from nanny_ops.control.agents import join
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.fleet import join_progress
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
+from nanny_ops.control.http.caller import AsAgent, AsPerson, Peer, bearer
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsPerson, Control, Peer, bearer
+from nanny_ops.control.state import Control
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.join import JoinLine, JoinProgress, JoinRequest
 

@@ -13,12 +13,13 @@ from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents import metrics as agent_metrics
 from nanny_ops.control.http.admission import read_body
 from nanny_ops.control.http.body_limit import REPORT, SIGN_IN
+from nanny_ops.control.http.caller import AsPerson, bearer, only_agent
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.page import Listed
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record, read
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State, bearer, only_agent, set_dialect
+from nanny_ops.control.state import Control, State, set_dialect
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.dialect import API_V1
 from nanny_ops.protocol.agents.metrics import Accepted, SystemMetrics

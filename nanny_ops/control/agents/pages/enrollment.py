@@ -9,7 +9,7 @@ from nanny_ops.control.agents.api import enrollment as enrollment_api
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse, visit_of
 from nanny_ops.control.console.view import address_of
-from nanny_ops.control.http.state import Peer
+from nanny_ops.control.http.caller import Peer
 from nanny_ops.errors import Conflict, NotFound, Unauthorized
 from nanny_ops.protocol.agents.enrollment import Authorize, Deny
 

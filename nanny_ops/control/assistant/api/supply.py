@@ -9,7 +9,7 @@ from nanny_ops.control.assistant.store import supply_store
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.supply import SupplyOption, SupplyRequest
 
 router = Router(prefix="/api/supply-catalog", tags=["assistant"])

@@ -11,9 +11,10 @@ from nanny_ops.control.assistant.run_state import Context
 from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.turn import Question
 from nanny_ops.control.http.access import count_request
+from nanny_ops.control.http.caller import reader
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import reader, state_of
+from nanny_ops.control.state import state_of
 from nanny_ops.control.support.limit import EXECUTION
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolCall, ToolInfo, ToolResult

@@ -16,7 +16,7 @@ from nanny_ops.control.chat.store.run_store import RunEvent
 from nanny_ops.control.chat.turn import Question
 from nanny_ops.control.http.access import MAYBE_ANONYMOUS, AsAsker, AsListener, AsUser
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol import run
 from nanny_ops.protocol.documents.chat import ChatEvent, ChatEventType, ChatReceipt, ChatRequest, ChatSession
 from nanny_ops.protocol.text.clock import stamp

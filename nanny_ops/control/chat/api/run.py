@@ -13,9 +13,10 @@ from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.chat.store.run_store import Run, RunEvent
 from nanny_ops.control.chat.turn import Question
 from nanny_ops.control.http.access import INVALID_IS_400, AsAsker, AsUser, count_request
+from nanny_ops.control.http.caller import reader
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control, State, reader
+from nanny_ops.control.state import Control, State
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.run import (

@@ -13,10 +13,11 @@ from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.chat.store.run_store import RunEvent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.http.caller import peer_of, reader
 from nanny_ops.control.http.log_response import LogResponse
-from nanny_ops.control.http.state import State, peer_of, reader, state_of
 from nanny_ops.control.http.streams import PING, Stream
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.state import State, state_of
 from nanny_ops.errors import NannyError, RateLimited, Unavailable
 from nanny_ops.protocol.operation import OPEN
 

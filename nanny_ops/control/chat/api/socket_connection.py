@@ -17,7 +17,8 @@ from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.documents.store import generation_store
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.http.state import State, only_person
+from nanny_ops.control.http.caller import only_person
+from nanny_ops.control.state import State
 from nanny_ops.errors import Internal, NannyError
 
 log = structlog.get_logger()

@@ -11,8 +11,8 @@ import structlog
 from nanny_ops.control.chat.api.socket_connection import TOO_SLOW, Connection, Item, identify, read_items
 from nanny_ops.control.chat.api.socket_frame import Close, close_reason
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.http.state import State
 from nanny_ops.control.http.streams import POLL_INTERVAL
+from nanny_ops.control.state import State
 from nanny_ops.errors import Forbidden, Internal, NannyError, Unauthorized, Unavailable
 
 log = structlog.get_logger()

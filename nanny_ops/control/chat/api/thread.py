@@ -8,7 +8,7 @@ from nanny_ops.control.chat.store import thread_store
 from nanny_ops.control.http.access import AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.thread import Message, Thread, ThreadArchived, ThreadMessages, ThreadRequest
 
 router = Router(prefix="/api/threads", tags=["threads"])

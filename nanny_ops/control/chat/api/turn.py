@@ -8,8 +8,8 @@ from nanny_ops.control.chat import chat_run, run_action, turn
 from nanny_ops.control.chat.store.run_store import Run
 from nanny_ops.control.chat.turn import Question
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.http.state import State
 from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.state import State
 from nanny_ops.errors import RunTimeout, Unavailable
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.run import AgentAnswer, Decision, DecisionAnswer

@@ -22,9 +22,10 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.access import AsUser
 from nanny_ops.control.http.address import API_VERSION
+from nanny_ops.control.http.caller import bearer
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import State, bearer
 from nanny_ops.control.settings import is_loopback
+from nanny_ops.control.state import State
 from nanny_ops.errors import BadRequest, Forbidden, TokenInvalid, TokenMissing, Unavailable
 
 router = Router(tags=["conversations"])

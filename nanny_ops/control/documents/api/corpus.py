@@ -12,7 +12,7 @@ from nanny_ops.control.documents.store import corpus_store
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control
+from nanny_ops.control.state import Control
 from nanny_ops.control.support.computation import compute
 from nanny_ops.errors import DataUnreadable
 from nanny_ops.protocol.documents.corpus import Corpus, CorpusRequest, Document, Hit

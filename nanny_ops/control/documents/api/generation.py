@@ -14,7 +14,7 @@ from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.file_part import download
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control, outputs_of
+from nanny_ops.control.state import Control, outputs_of
 from nanny_ops.errors import FileMissing
 from nanny_ops.protocol.documents.generation import (
     ContentRequest,

@@ -6,7 +6,7 @@ from nanny_ops.control.documents import reference as document_reference
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.envelope import Envelope, Slice, slice_dependency
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.documents.reference import Reference, ReferenceChange, ReferenceList, ReferenceRequest
 
 router = Router(prefix="/api/references", tags=["references"])

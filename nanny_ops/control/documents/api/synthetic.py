@@ -7,7 +7,7 @@ from fastapi import Query
 from nanny_ops.control.documents import corpus_builtin, generation, synthetic
 from nanny_ops.control.http.access import INVALID_IS_400, AsUser
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.documents.synthetic import SyntheticPreview, SyntheticRequest, SyntheticStarted, SyntheticStatus
 
 router = Router(prefix="/api/synthetic", tags=["synthetic data"])

@@ -7,9 +7,10 @@ from prometheus_client import CONTENT_TYPE_LATEST
 
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.exposition import exposition
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.store.breaker_store import open_nodes
+from nanny_ops.control.state import Control
 
 router = Router(prefix="/api/proxmox", tags=["proxmox"])
 TEXT = {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "The text format of Prometheus"}

@@ -10,10 +10,11 @@ from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.store.proxmox_store import GuestFilter
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Page, Paging
 from nanny_ops.control.http.problem import check_choice
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.pve.proxmox import GuestStatus, StorageStatus
 from nanny_ops.protocol.views import fleet as wire

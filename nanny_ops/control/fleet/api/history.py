@@ -7,8 +7,9 @@ from fastapi import Query
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.api.metrics import Instant
 from nanny_ops.control.fleet import fleet, history
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.views.fleet import UsageHistory
 
 router = Router(prefix="/api/proxmox", tags=["proxmox"])

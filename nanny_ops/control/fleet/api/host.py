@@ -6,9 +6,10 @@ from fastapi import Query, Response
 from pydantic_core import to_json
 
 from nanny_ops.control.fleet import host
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.views.host import DEFAULT_LIMIT, MAX_LIMIT, HostRow
 
 router = Router(prefix="/api/hosts", tags=["hosts"])

@@ -7,11 +7,12 @@ from fastapi import Request
 
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.http import body_limit
+from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, Control
+from nanny_ops.control.state import Control
 from nanny_ops.control.support.computation import compute
 from nanny_ops.protocol.pve.inventory import InventoryAnswer, InventoryReport
 

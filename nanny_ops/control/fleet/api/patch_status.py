@@ -7,9 +7,10 @@ from prometheus_client import CONTENT_TYPE_LATEST
 
 from nanny_ops.control.fleet import patch_metrics, patch_status
 from nanny_ops.control.fleet.api.exposition import TEXT
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.views.upkeep import Support, UpkeepRow, UpkeepState
 
 router = Router(prefix="/api/upkeep", tags=["upkeep"])

@@ -8,11 +8,12 @@ from fastapi import Request
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.fleet import proxmox
+from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.limit import add_quota_headers, refusal
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, Control, State
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.agents.metrics import Accepted
 from nanny_ops.protocol.pve.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
 

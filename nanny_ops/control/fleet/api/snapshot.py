@@ -8,10 +8,11 @@ from fastapi import Query
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.patching import rollback
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.rollback import RollbackPreview
 from nanny_ops.protocol.snapshot import SnapshotKind, SnapshotRow, SnapshotState

@@ -2,9 +2,10 @@
 
 import structlog
 
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.investigations import alert as investigation_alert
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.views.alert import AlertNotification, AlertResults
 
 router = Router(tags=["investigations"])

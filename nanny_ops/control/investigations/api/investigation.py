@@ -11,15 +11,16 @@ from pydantic import TypeAdapter, ValidationError
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsAgent, AsAnyone, AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import FLAT, from_error
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsAnyone, AsPerson, Control
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.investigator import Turn
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, list_orders, place_order
+from nanny_ops.control.state import Control
 from nanny_ops.errors import BadRequest, ValidationFailed
 from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.investigation import (

@@ -6,10 +6,11 @@ from fastapi import Body, Query, Response
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, strict
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceAction, MaintenanceRequest
 
 router = Router(prefix="/api/maintenances", tags=["maintenance"])

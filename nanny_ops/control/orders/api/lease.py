@@ -4,12 +4,13 @@ from typing import Annotated, Any, Literal
 
 from fastapi import Query
 
+from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, Control, State
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.patching import recovery
+from nanny_ops.control.state import Control, State
 from nanny_ops.errors import Forbidden, TargetBusy
 from nanny_ops.protocol.agents.recovery import KnownOrders, LostOrders, RecoveredOrder
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, Renew

@@ -14,13 +14,14 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.chat import threads
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsAgent, AsPerson
 from nanny_ops.control.http.page import Listed, Page, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsPerson, Control, State
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.state import Control, State
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import AnyKind, Outcome, Status
 from nanny_ops.protocol.order import Order, OrderResult, OrderResultAnswer

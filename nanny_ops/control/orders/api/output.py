@@ -7,13 +7,14 @@ from typing import Annotated, Any, BinaryIO
 
 from fastapi import Header, Query, Response
 
+from nanny_ops.control.http.caller import AsAgent, AsPerson
 from nanny_ops.control.http.file_part import FilePart
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, AsPerson, Control, outputs_of
 from nanny_ops.control.orders import output
 from nanny_ops.control.orders.store.output_store import Outputs, Stream
 from nanny_ops.control.patching import result
+from nanny_ops.control.state import Control, outputs_of
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.operation import ENDED, OutputChunk, Status
 from nanny_ops.protocol.text.clock import stamp_optional

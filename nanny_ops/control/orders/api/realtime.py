@@ -7,13 +7,14 @@ from fastapi import Header, Request, Response
 from pydantic import WithJsonSchema
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.http import subscription
 from nanny_ops.control.http.admission import AnyTypeRoute
+from nanny_ops.control.http.caller import AsAgent, Peer, session
 from nanny_ops.control.http.limit import add_quota_headers
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, Control, Peer, session
 from nanny_ops.control.http.streams import UNBOUND_LIFETIME, StreamResponse
+from nanny_ops.control.orders.api import subscription
+from nanny_ops.control.state import Control
 from nanny_ops.control.support.limit import Quota
 from nanny_ops.errors import RateLimited, UnknownChannel
 from nanny_ops.protocol.agents.realtime import CHANNELS, Subscribe

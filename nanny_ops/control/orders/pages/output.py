@@ -10,11 +10,11 @@ from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.console.page import Visit
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.http.state import outputs_of
 from nanny_ops.control.orders.api import output as output_api
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import STREAMS, Stream
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.state import outputs_of
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.logic.progress import FOR_PROGRAMS, Meter, planned
 from nanny_ops.protocol.operation import OPEN

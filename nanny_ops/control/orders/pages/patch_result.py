@@ -8,7 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import outlook
+from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -41,7 +41,7 @@ def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now:
         return PatchResult(verdict, "busy", [_DOING[target.step], target.reason], later, "")
     tone, lines = "plain", []
     if verdict and verdict.tone in {"bad", "warn"}:
-        tone, lines = verdict.tone, [*outlook.headlines(tx, order, verdict), *verdict.further()]
+        tone, lines = verdict.tone, [*next_steps.headlines(tx, order, verdict), *verdict.further()]
     elif verdict and verdict.level == "success" and verdict.changed and patch.mode == "apply":
         tone, lines = _success(patch, target)
     return PatchResult(verdict, tone, lines, later, _snapshot_id(tx, person, order, verdict, now))

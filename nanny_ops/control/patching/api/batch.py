@@ -7,12 +7,13 @@ from typing import Annotated, Any, ClassVar
 from fastapi import Body, Header, Response
 
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.api.order import KEY_LENGTH
 from nanny_ops.control.patching import batches, options
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch
 
 router = Router(prefix="/api/patch-batches", tags=["patches"])

@@ -6,12 +6,14 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Query, Response
 
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
-from nanny_ops.control.patching import hold_admin, hold_proposal
+from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, ProposedHold
 
 router = Router(prefix="/api/package-exceptions", tags=["patches"])

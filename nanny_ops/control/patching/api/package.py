@@ -5,11 +5,12 @@ from typing import Annotated, Any
 from fastapi import Query, Response
 
 from nanny_ops.control.fleet import installed_search
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store.package_store import PackageFilter
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.installed import InstalledSearch
 from nanny_ops.protocol.views.fleet import PackageRow
 

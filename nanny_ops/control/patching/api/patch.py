@@ -5,9 +5,9 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 from fastapi import Body, Query, Response
 
 from nanny_ops.control.http.admission import AnyTypeRoute
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import (
     Filters,
     Key,
@@ -18,6 +18,7 @@ from nanny_ops.control.orders.api.order import (
     strict,
 )
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import Mode, PatchOperation, PatchRequest
 

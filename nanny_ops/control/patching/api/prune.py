@@ -5,10 +5,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 from fastapi import Body, Response
 
 from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import Route, add_routes, strict
 from nanny_ops.control.patching import prune
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.prune import PruneRequest, Pruning
 
 if TYPE_CHECKING:

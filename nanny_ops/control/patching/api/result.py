@@ -13,14 +13,15 @@ from starlette.requests import ClientDisconnect
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.http.body_limit import LARGE_REPORT, REPORT
+from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.problem import FLAT, from_validation
 from nanny_ops.control.http.request_body import check_values
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, Control, State, outputs_of
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import STREAMS, Incoming, Stream
 from nanny_ops.control.patching import result
+from nanny_ops.control.state import Control, State, outputs_of
 from nanny_ops.control.support.computation import compute
 from nanny_ops.errors import BadRequest, TooLarge, Unavailable, ValidationFailed
 from nanny_ops.protocol.agents.metrics import Accepted

@@ -11,8 +11,9 @@ from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.patching import hold_admin, hold_proposal
+from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.api import hold as hold_api
+from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.package_exception import PROPOSED_DAYS, PackageException
 

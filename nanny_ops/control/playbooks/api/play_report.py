@@ -5,12 +5,13 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Header, Query, Response
 
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control
 from nanny_ops.control.orders.api.order import KEY_LENGTH
 from nanny_ops.control.playbooks import play_report
 from nanny_ops.control.playbooks.store import play_report_store
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.play_report import PlayOutcome, PlayReport, PlayReportDetail, PlayReportRequest
 
 router = Router(prefix="/api/play-reports", tags=["playbooks"])

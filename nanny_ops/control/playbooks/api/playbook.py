@@ -3,10 +3,11 @@
 import asyncio
 from typing import Any
 
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.playbooks.catalogue import Entry, require_ansible
+from nanny_ops.control.state import Control, State
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.playbook import Playbook
 

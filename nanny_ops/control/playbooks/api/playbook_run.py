@@ -6,10 +6,10 @@ from typing import Annotated, Any, BinaryIO, ClassVar, cast
 
 from fastapi import Body, Query, Response
 
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.file_part import PIECE
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State, outputs_of
 from nanny_ops.control.orders import order_service, output
 from nanny_ops.control.orders.api.order import Key, cancel_order_as, list_orders
 from nanny_ops.control.orders.api.output import HEADERS
@@ -19,6 +19,7 @@ from nanny_ops.control.playbooks.catalogue import Entry, require_ansible
 from nanny_ops.control.playbooks.folder import OUTPUT
 from nanny_ops.control.playbooks.kind import KIND
 from nanny_ops.control.playbooks.secret_file import require_readable
+from nanny_ops.control.state import Control, State, outputs_of
 from nanny_ops.errors import NotFound, Unavailable
 from nanny_ops.protocol.playbook_run import PlaybookRun, PlaybookRunEvent, PlaybookRunRequest, PlaybookScope, RunStatus
 

@@ -4,10 +4,11 @@ from typing import Annotated, Any
 
 from fastapi import Body
 
+from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAgent, Control
 from nanny_ops.control.schedules import offline_schedule
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.agents.offline_schedule import PATH, OfflineScheduleRequest, OfflineStart, SignedSchedule
 from nanny_ops.protocol.operation import AckAnswer
 

@@ -13,10 +13,11 @@ from pydantic import StrictBool, model_validator
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.http import agent_query, state
+from nanny_ops.control.http import agent_query
+from nanny_ops.control.http import caller as http_caller
+from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsPerson, Control, State
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.patching import options
 from nanny_ops.control.schedules import calendar, own_window, schedule_service
@@ -25,6 +26,7 @@ from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.schedules.run import SCHEDULES, has_passed
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.state import Control, State
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.api import Key, Named, read_definition
 from nanny_ops.control.windows.occurrence import Occurrences
@@ -138,7 +140,7 @@ async def subscriber(request: Request) -> Person:
         with suppress(ValueError):
             request.state.token = base64.b64decode(credentials).partition(b":")[2].decode("ascii")
     try:
-        return await state.person(request)
+        return await http_caller.person(request)
     except Unauthorized:
         if scheme.lower() == "bearer":
             raise

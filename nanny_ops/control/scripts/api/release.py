@@ -10,13 +10,14 @@ from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.accounts.principal import Principal
 from nanny_ops.control.http import upload
+from nanny_ops.control.http.caller import AsAnyone, AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAnyone, AsPerson, Control, State
 from nanny_ops.control.scripts import release as script_release
 from nanny_ops.control.scripts.api.signature import REFUSED, SIGNED, NewSignature
 from nanny_ops.control.scripts.release_archive import version_of
 from nanny_ops.control.scripts.store import release_store
+from nanny_ops.control.state import Control, State
 from nanny_ops.control.support.computation import compute
 from nanny_ops.protocol.release import ARCHIVE_CAP, Release
 from nanny_ops.protocol.signature import ScriptSignatures

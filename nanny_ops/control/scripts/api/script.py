@@ -6,12 +6,13 @@ from typing import Annotated, Any, ClassVar
 from fastapi import Body, Query, Response
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.http.caller import AsAnyone, AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAnyone, AsPerson, Control
 from nanny_ops.control.scripts import scripts, signature
 from nanny_ops.control.scripts.store import script_store
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.patch import ScriptDigest, ScriptUpload, ScriptVersion
 
 router = Router(prefix="/api", tags=["scripts"])

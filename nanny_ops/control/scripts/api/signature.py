@@ -5,9 +5,10 @@ from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Response
 
+from nanny_ops.control.http.caller import AsAnyone, AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.state import AsAnyone, AsPerson, Control
 from nanny_ops.control.scripts import signature
+from nanny_ops.control.state import Control
 from nanny_ops.protocol.signature import (
     Endorsement,
     ScriptSignature,

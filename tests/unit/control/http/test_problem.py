@@ -11,7 +11,7 @@ from fastapi.testclient import TestClient
 from starlette.requests import Request
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.http import state
+from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.http.problem import FLAT, check_choice, flat_addresses, from_validation, reads_flat
 from nanny_ops.control.routes import ROUTERS
 from nanny_ops.errors import BadRequest, UnknownAction, ValidationFailed
@@ -75,7 +75,7 @@ def callers(dependant: Dependant) -> Iterator[object]:
         yield from callers(one)
 
 
-@pytest.mark.parametrize(("who", "flat"), [(state.person, False), (state.host_agent, True)])
+@pytest.mark.parametrize(("who", "flat"), [(http_caller.person, False), (http_caller.host_agent, True)])
 def test_error_format_is_flat_on_agent_routes_and_nested_on_user_routes(who: object, flat: bool) -> None:
     routes = [route for router in ROUTERS for route in router.routes if isinstance(route, APIRoute)]
     found = {route.path: reads_flat(request(route.path)) for route in routes if who in callers(route.dependant)}

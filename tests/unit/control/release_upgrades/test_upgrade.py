@@ -12,7 +12,7 @@ from nanny_ops.control.fleet.store import inventory_store, patch_status_store
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import setback
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.reports import release_upgrades
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.schedules.store.schedule_run_store import Run
@@ -110,14 +110,14 @@ def test_a_rolled_back_upgrade_leaves_no_pending_update_suspect_or_new_release(
     finish(fleet, place(fleet), now, "rolled_back")
     assert (row(fleet)["state"], row(fleet)["system"]) == ("blocked", "Debian 12")
     assert fleet.get("/api/proxmox/guests?vmid=100").json()["items"][0]["upkeep"]["pending"] == 0
-    assert change(fleet, lambda tx: setback.of_team(tx, TEAM)) == {}
+    assert change(fleet, lambda tx: failure_history.of_team(tx, TEAM)) == {}
 
 
 def test_an_upgrade_that_leaves_its_guest_unhealthy_marks_it_for_repair_and_blames_no_update(
     fleet: TestClient, now: datetime
 ) -> None:
     finish(fleet, place(fleet), now, "unhealthy")
-    (found,) = change(fleet, lambda tx: setback.of_team(tx, TEAM)).values()
+    (found,) = change(fleet, lambda tx: failure_history.of_team(tx, TEAM)).values()
     assert (found.damage is not None, list(found.search.held)) == (True, [])
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching import hold_proposal
+from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.reports import notes
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts.store import tested_store

@@ -8,8 +8,8 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.patching import hold_proposal
-from nanny_ops.control.patching.suspect import MAX_FAILURES
+from nanny_ops.control.patching.failure import hold_proposal
+from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view

@@ -9,9 +9,9 @@ from typing import Literal
 
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.events.peers import ID_LENGTH
-from nanny_ops.control.http.state import State
 from nanny_ops.control.http.streams import CLIENT_ID, Stream, notice, with_id
 from nanny_ops.control.orders import replay
+from nanny_ops.control.state import State
 from nanny_ops.errors import Forbidden, NotFound
 from nanny_ops.protocol.agents.realtime import Gap, Subscribe
 

@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from nanny_ops.control.app import create_app, prepare
-from nanny_ops.control.http.middleware import add_cors_headers
+from nanny_ops.control.middleware import add_cors_headers
 from nanny_ops.control.settings import Settings
 
 

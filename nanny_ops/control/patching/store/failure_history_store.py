@@ -16,7 +16,7 @@ KEY = "setback"
 
 
 def of_team(tx: Tx, team_id: str) -> dict[tuple[str, str], dict[str, Any]]:
-    """Return the stored setbacks of a team by scope and target."""
+    """Return the stored failure histories of a team by scope and target."""
     has_one = upkeep.c.body[KEY]["order_id"].as_string().is_not(None)
     query = select(upkeep.c.scope, upkeep.c.target, upkeep.c.body[KEY]).where(upkeep.c.team_id == team_id, has_one)
     return {(scope, target): body for scope, target, body in tx.connection.execute(query)}

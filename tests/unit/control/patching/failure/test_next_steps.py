@@ -5,13 +5,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.control.patching import outlook
-from nanny_ops.control.patching.setback import Setback
-from nanny_ops.control.patching.suspect import Search
+from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.suspect_versions import Search
 
 
 def advice(**request: Any) -> list[str]:
-    return outlook._by_hand(Mock(vmid=101, request=request), Setback(search=Search(blamed=[("shop", "2")])), 3)
+    return next_steps._by_hand(
+        Mock(vmid=101, request=request), FailureHistory(search=Search(blamed=[("shop", "2")])), 3
+    )
 
 
 def test_the_limits_of_the_failed_patch_are_kept() -> None:

@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching import setback
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.setback import Setback
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.image_name import short
@@ -18,24 +18,24 @@ from nanny_ops.protocol.text.clock import EPOCH
 
 
 class HeldBack:
-    """The setbacks of a team, and what follows from them for each target."""
+    """The failure histories of a team, and what follows from them for each target."""
 
     def __init__(self, tx: Tx, team_id: str) -> None:
         """Read them; that is one query for a team without any."""
-        self.setbacks = setback.of_team(tx, team_id)
-        broke: dict[Version, list[Setback]] = {}
-        for item in self.setbacks.values():
+        self.histories = failure_history.of_team(tx, team_id)
+        broke: dict[Version, list[FailureHistory]] = {}
+        for item in self.histories.values():
             for version in (*item.search.blamed, *item.search.pool):
                 broke.setdefault(version, []).append(item)
         shared = {version: items for version, items in broke.items() if items[1:] or version in items[0].search.blamed}
-        proven = setback.proven(tx, team_id, shared) if shared else set()
+        proven = failure_history.proven(tx, team_id, shared) if shared else set()
         self._shared = {version: items for version, items in shared.items() if version not in proven}
         #: When a version that is held back for all has last broken a target; an older check may not know it.
         self.since: datetime = max((item.broken_at for items in self._shared.values() for item in items), default=EPOCH)
 
-    def of(self, place: Place) -> Setback:
-        """Return the setback of a target; an empty one if it has none."""
-        return self.setbacks.get(place) or Setback()
+    def of(self, place: Place) -> FailureHistory:
+        """Return the failure history of a target; an empty one if it has none."""
+        return self.histories.get(place) or FailureHistory()
 
     def on(self, place: Place, versions: Iterable[Version]) -> dict[Version, list[str]]:
         """Return those of the versions that a target leaves, each with the names of the targets that it has broken."""

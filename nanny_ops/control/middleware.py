@@ -18,7 +18,7 @@ from nanny_ops.control.agents.api.metrics import ingest_metrics
 from nanny_ops.control.http import shedding
 from nanny_ops.control.http.address import API_VERSION, canonical
 from nanny_ops.control.http.problem import is_flat, render
-from nanny_ops.control.http.state import State
+from nanny_ops.control.state import State
 from nanny_ops.errors import NannyError, Unavailable
 
 OPEN_WHILE_STARTING = ("/health", "/health/ready", "/metrics")

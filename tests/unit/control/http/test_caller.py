@@ -10,7 +10,7 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import TEAM_HEADER
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.app import create_app, make_state, prepare
-from nanny_ops.control.http.state import bearer, is_still_authorized, person
+from nanny_ops.control.http.caller import bearer, is_still_authorized, person
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import TokenMalformed, TokenMissing
 from nanny_ops.protocol.text.clock import now

@@ -14,15 +14,16 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, status_update, suspect
+from nanny_ops.control.patching import image, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.damage import Damage
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import suspect_versions
+from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Ranking, Search
+from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.options import UNIT
-from nanny_ops.control.patching.store import package_store, patch_store, setback_store
+from nanny_ops.control.patching.store import failure_history_store, package_store, patch_store
+from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.control.patching.store.setback_store import KEY
-from nanny_ops.control.patching.suspect import MAX_FAILURES, Ranking, Search
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, restored
@@ -34,7 +35,7 @@ MAX_UNITS = 16
 
 
 @dataclass(frozen=True, kw_only=True)
-class Setback:
+class FailureHistory:
     """A target after its patches so far."""
 
     #: The name of the target, its last patch, and when that was placed.
@@ -53,8 +54,8 @@ class Setback:
     #: Set while it needs repair, or its state is not known.
     damage: Damage | None = None
     search: Search = field(default_factory=Search)
-    #: The setback before the last patch, which is judged again after a reboot or a late result.
-    before: "Setback | None" = None
+    #: The history before the last patch, which is judged again after a reboot or a late result.
+    before: "FailureHistory | None" = None
 
     @property
     def is_open(self) -> bool:
@@ -72,25 +73,28 @@ class Setback:
         return bool(names) and bool(self.in_a_row or suspects.intersection(names))
 
 
-def of(status: Upkeep | None) -> Setback:
-    """Return the setback in a patch status; an empty one if it has none."""
-    return msgspec.convert((status and status.body.get(KEY)) or {}, Setback)
+def of(status: Upkeep | None) -> FailureHistory:
+    """Return the failure history in a patch status; an empty one if it has none."""
+    return msgspec.convert((status and status.body.get(KEY)) or {}, FailureHistory)
 
 
-def of_team(tx: Tx, team_id: str) -> dict[Place, Setback]:
-    """Return the open setbacks of a team."""
+def of_team(tx: Tx, team_id: str) -> dict[Place, FailureHistory]:
+    """Return the open failure histories of a team."""
 
-    def read() -> dict[Place, Setback]:
-        found = {place: msgspec.convert(body, Setback) for place, body in setback_store.of_team(tx, team_id).items()}
+    def read() -> dict[Place, FailureHistory]:
+        found = {
+            place: msgspec.convert(body, FailureHistory)
+            for place, body in failure_history_store.of_team(tx, team_id).items()
+        }
         return {place: item for place, item in sorted(found.items()) if item.is_open}
 
-    return tx.found(("setbacks", team_id), read)
+    return tx.found(("failure histories", team_id), read)
 
 
 def proven(tx: Tx, team_id: str, versions: Collection[Version], but: Place | None = None) -> set[Version]:
     """Return those of the versions that a target runs which needs no repair, ``but`` for one target."""
     unwell = {but, *(place for place, item in of_team(tx, team_id).items() if item.damage)}
-    return {version for version, on in setback_store.installed_on(tx, team_id, versions).items() if on - unwell}
+    return {version for version, on in failure_history_store.installed_on(tx, team_id, versions).items() if on - unwell}
 
 
 def tried(tx: Tx, patch: StoredOrder) -> Sequence[PackageChange]:
@@ -111,7 +115,7 @@ def rank(tx: Tx, patch: StoredOrder, changes: Sequence[PackageChange], looks: Se
     """Rank changes of a failed patch; ``looks`` are later orders that have checked its target."""
     named = next((report.suspects for report in _reports(tx, patch, looks) if report.suspects), [])
     versions = [(change.name, change.version) for change in changes]
-    return suspect.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))
+    return suspect_versions.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))
 
 
 def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[str] = ()) -> None:
@@ -123,7 +127,7 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
         return
     if patch_upgrade.is_upgrade(patch) and not (verdict.level in DOWN or verdict.changed):
         return  # the guest is as it was, and its patches go on
-    old = (stored.before or Setback()) if stored.order_id == patch.id else replace(stored, before=None)
+    old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
     if verdict.level in PASSED and not old.is_open:
         _put(tx, status, None)
         return
@@ -144,7 +148,9 @@ def repaired(tx: Tx, place: Place) -> None:
         _put(tx, status, replace(of(status), damage=None))
 
 
-def _after(tx: Tx, old: Setback, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[str]) -> Setback:
+def _after(
+    tx: Tx, old: FailureHistory, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[str]
+) -> FailureHistory:
     applies = patch.spec.mode == "apply"
     changes = tried(tx, patch) if applies else []
     is_down = verdict.level in DOWN
@@ -195,9 +201,9 @@ def _name(tx: Tx, patch: StoredOrder, place: Place) -> str:
     return guest.name if guest else patch.request.get("name") or patch.target
 
 
-def _put(tx: Tx, status: Upkeep, setback: Setback | None) -> None:
+def _put(tx: Tx, status: Upkeep, history: FailureHistory | None) -> None:
     body: dict[str, Any] = {name: value for name, value in status.body.items() if name != KEY}
-    if setback is not None:
-        body[KEY] = msgspec.json.decode(msgspec.json.encode(setback))
+    if history is not None:
+        body[KEY] = msgspec.json.decode(msgspec.json.encode(history))
     if body != status.body:
         patch_status_store.put(tx, replace(status, body=body))

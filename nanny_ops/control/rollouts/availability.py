@@ -5,7 +5,7 @@ count as down. Unknown counts as down.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from fnmatch import translate
@@ -20,7 +20,8 @@ from nanny_ops.control.fleet.store.selection_store import cached_summaries
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.store import availability_store
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.rollouts.store import availability_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.text.clock import EPOCH
@@ -98,6 +99,19 @@ class Availability:
             groups = self.scope(machine.place[0]).groups.get(machine.target.partition(":")[2], [])
             self._services[machine.place] = sorted(tags.union(HA + group for group in groups))
         return self._services[machine.place]
+
+    def partner_to_repair(self, machine: Candidate, histories: Mapping[Place, FailureHistory]) -> str:
+        """Return why a target is not patched while another member of its service needs repair; empty if none does."""
+        services = {name for name in self.services(machine) if not name.startswith(HA)}
+        if not services:
+            return ""
+        for place, history in histories.items():
+            if history.damage is None or place == machine.place:
+                continue
+            other = self.find(place)
+            if other is not None and (shared := services.intersection(self.services(other))):
+                return f"It is left out, since {other.name}, another member of {min(shared)}, needs attention."
+        return ""
 
     def reserve(self, place: Place, step: str) -> None:
         """Count a target as down, since an order was placed for it."""

@@ -1,6 +1,5 @@
 """A target that a patch has left in need of repair: how a dry run can show that it is healthy again."""
 
-from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Any
 
@@ -9,10 +8,8 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.availability import HA, Availability
-from nanny_ops.control.patching.damage import Damage
-from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.setback import Setback
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES
@@ -24,21 +21,11 @@ from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import PASSED
 
 
-def left_out(setback: Setback) -> str:
+def left_out(history: FailureHistory) -> str:
     """Return why a target is not patched."""
-    if setback.is_hopeless:
-        return f"It is left out, since its last {counted(setback.in_a_row, 'patch was', 'patches were')} rolled back."
-    return f"It is left out, since it has needed attention since {setback.broken_at:%Y-%m-%d}."
-
-
-def of_partner(fleet: Availability, machine: Candidate, setbacks: Mapping[Place, Setback]) -> str:
-    """Return why a target is not patched while another member of its service needs repair; empty if none does."""
-    services = {name for name in fleet.services(machine) if not name.startswith(HA)}
-    for place, item in setbacks.items() if services else ():
-        other = fleet.find(place) if item.damage and place != machine.place else None
-        if other is not None and (shared := services.intersection(fleet.services(other))):
-            return f"It is left out, since {other.name}, another member of {min(shared)}, needs attention."
-    return ""
+    if history.is_hopeless:
+        return f"It is left out, since its last {counted(history.in_a_row, 'patch was', 'patches were')} rolled back."
+    return f"It is left out, since it has needed attention since {history.broken_at:%Y-%m-%d}."
 
 
 def probes(tx: Tx, damage: Damage, policy: PatchTerms, machine: Candidate) -> list[dict[str, Any]] | None:

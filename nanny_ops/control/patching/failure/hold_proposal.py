@@ -8,7 +8,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import setback, status_update
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store, patch_store
 from nanny_ops.control.support.name_list import join_names
@@ -40,11 +41,13 @@ def _of_order(
     where, holds = guest.name if guest else order.target, hold_store.active(tx, order.team_id, now)
     pending = {(row.name, row.version) for row in rows if row.target == order.target}
     changes = patch_store.changes_of(tx, order.id)
-    ranking = setback.rank(tx, order, changes)
+    ranking = failure_history.rank(tx, order, changes)
     if ranking.is_guess:  # what the guest has installed since is innocent
-        ranking = setback.rank(tx, order, [change for change in changes if (change.name, change.version) in pending])
+        ranking = failure_history.rank(
+            tx, order, [change for change in changes if (change.name, change.version) in pending]
+        )
     suspects = [version for version in ranking.first_to_hold if version in pending]
-    proven = setback.proven(tx, order.team_id, suspects)
+    proven = failure_history.proven(tx, order.team_id, suspects)
     for name, version in suspects:
         waiting = sum((row.name, row.version) == (name, version) for row in rows) - 1
         alone = guest if not waiting or (name, version) in proven else None

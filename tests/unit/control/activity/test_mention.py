@@ -5,7 +5,7 @@ import re
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console import mention
+from nanny_ops.control.activity import mention
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
 

@@ -1,4 +1,4 @@
-"""What the end of a rollout's target leaves for later ones: its setback, and an end for the snapshots of failures."""
+"""What the end of a rollout's target leaves: its failure history, and an end for the snapshots of failures."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -7,7 +7,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import setback
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts.store.rollout_store import RECHECK, Target
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -21,7 +21,9 @@ def record(tx: Tx, terms: RolloutTerms, target: Target, verdict: TargetVerdict) 
     patch = order_store.find(tx, target.orders["patch"]) if "patch" in target.orders else None
     if patch is None or patch.team_id != target.team_id:
         return
-    setback.record(tx, patch, verdict, [target.orders[key] for key in (RECHECK, "probe") if key in target.orders])
+    failure_history.record(
+        tx, patch, verdict, [target.orders[key] for key in (RECHECK, "probe") if key in target.orders]
+    )
     if terms.continues and patch.vmid is not None and verdict.level not in DOWN:
         _expire_earlier(tx, terms, target, patch, has_passed=verdict.level in PASSED)
 

@@ -6,9 +6,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import hold_back, setback, status_update
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import failure_history, held_versions
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.package_pattern import bare_name
-from nanny_ops.control.patching.setback import Setback
 from nanny_ops.control.support.name_list import MAX_NAMED
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.text.plural import counted
@@ -25,14 +26,14 @@ def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     found = verdict.headlines()
     if verdict.breakage is None:
         return found
-    ranking = setback.rank(tx, patch, setback.tried(tx, patch))
+    ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     if not verdict.breakage.package and ranking.versions:
         if ranking.count == len(ranking.versions) > MAX_NAMED:
             found.append(f"Suspect: none stands out among its {counted(ranking.count, 'update')}.")
         else:
             why = "it was the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
-            found.append(f"Suspect: {hold_back.describe(ranking.likeliest)} ({why}).")
-    own = setback.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+            found.append(f"Suspect: {held_versions.describe(ranking.likeliest)} ({why}).")
+    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
     if own.order_id == patch.id:
         others = len(set(ranking.versions) - set(own.search.held))
         found += [_of_schedule(own, others)] if goes_on(tx, patch) else _by_hand(patch, own, others)
@@ -45,7 +46,7 @@ def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     return parent is not None and parent.kind == "rollout" and parent.request_as(RolloutTerms).continues
 
 
-def _of_schedule(own: Setback, others: int) -> str:
+def _of_schedule(own: FailureHistory, others: int) -> str:
     if own.is_hopeless:
         last = counted(own.in_a_row, "patch was", "patches were")
         return f"Next: the schedule leaves it out, since its last {last} rolled back."
@@ -54,10 +55,10 @@ def _of_schedule(own: Setback, others: int) -> str:
     if not own.search.held:
         return "Next: the next run tries again."
     rest = f", and installs the {counted(others, 'other update')}" if others else " until there is a newer version"
-    return f"Next: the next run holds back {hold_back.describe(own.search.held)}{rest}."
+    return f"Next: the next run holds back {held_versions.describe(own.search.held)}{rest}."
 
 
-def _by_hand(patch: StoredOrder, own: Setback, others: int) -> list[str]:
+def _by_hand(patch: StoredOrder, own: FailureHistory, others: int) -> list[str]:
     held = own.search.held
     # The command that is advised cannot select packages, and must not install more than the failed one would have.
     is_selective = any(patch.request.get(name) for name in ("only", "cves", "script_id"))
