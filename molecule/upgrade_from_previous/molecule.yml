@@ -1,6 +1,6 @@
 ---
 # An agent of the previous version is upgraded by the rollout and rolled back: identity, settings and orders stay.
-# The previous version is the last one that is tagged; before the first tag, this tree under an earlier number.
+# The previous version is the last commit in tests/support/released.py.
 platforms:
   - name: upgraded
     image: trixie

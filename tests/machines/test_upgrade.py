@@ -33,6 +33,8 @@ KEPT = {
     "exception list": ("id", "reason"),
     "token list": ("id", "name"),
 }
+#: The releases that had no installer.
+BY_HAND = ("0.1.0", "0.2.0")
 PLANE_BY_HAND = f"""
 tar --one-top-level=old -xf {OLD}/nanny-ops-*.tar
 old/install.sh --service
@@ -127,7 +129,7 @@ def assert_new_agent_patches(plane: Shell, node: Shell) -> None:
     assert (patched, held != lib) == (web, True)
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
+@pytest.mark.parametrize("version", BY_HAND)
 def test_a_release_that_was_set_up_by_hand_is_upgraded(version: str, new: Path, tmp_path: Path) -> None:
     binds = binds_of(version, new, tmp_path, ("package",), ("wheelhouse", "--product=nanny-ops"))
     machines = [MachinePlan(NODE, SUITES[0], lab=True, binds=binds), MachinePlan(PLANE, SUITES[0], binds=binds)]
@@ -155,9 +157,12 @@ def test_a_release_that_was_set_up_by_hand_is_upgraded(version: str, new: Path, 
         assert_new_agent_patches(plane, node)
 
 
-def test_the_container_of_a_released_installer_is_upgraded_with_its_node(new: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("version", [version for version in released.RELEASED if version not in BY_HAND])
+def test_the_container_of_a_released_installer_is_upgraded_with_its_node(
+    version: str, new: Path, tmp_path: Path
+) -> None:
     cache = cache_dir(dict(os.environ))
-    binds = binds_of("0.3.0", new, tmp_path, ("bundle",))
+    binds = binds_of(version, new, tmp_path, ("bundle",))
     binds[str(prepared_image(cache, base=machine_image(cache, SUITES[0])))] = TEMPLATE
     machines = [MachinePlan(NODE, SUITES[0], lab=True, binds=binds)]
     with Testbed(TestbedPlan(machines, control_plane=False, proxmox="8.4", containers=2), tmp_path, cache) as testbed:
@@ -169,7 +174,8 @@ def test_the_container_of_a_released_installer_is_upgraded_with_its_node(new: Pa
         plane("nanny-ops schedule add weekly sat 02:00")
         before = data_of(plane, node)
         reader = (f"nanny-ops-read@pve!node-{NODE}", f"/vms/{FIRST}")
-        assert "VM.Backup" in testbed.proxmox.access.privileges(*reader)
+        if version == "0.3.0":  # it let the reading token make backups
+            assert "VM.Backup" in testbed.proxmox.access.privileges(*reader)
 
         upgrade(node, plane)
         assert data_of(plane, node) == before

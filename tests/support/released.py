@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -10,11 +11,12 @@ from release.wheelhouse import CACHE
 from tests.support.built import EPOCH
 from tests.support.tree import ROOT
 
-#: Version -> the commit that was released as it. A later build may have the same version.
+#: Version -> the commit that was released as it, the oldest first. ``+2`` is a second release under one number.
 RELEASED = {
     "0.1.0": "ad1c66355fc26fdde7dc2ddad35ac04215faf737",
     "0.2.0": "c9bab7e4089faeedfc0c0da6d747160a05205aaa",
     "0.3.0": "7ce17330f47ac5d8c75b73a247d99904ec8b0710",
+    "0.3.0+2": "4420c80f80d7973001d4e06e7fb2916ec8e04d24",
 }
 #: Seconds for a build, which may have to download its libraries.
 BUILD = 1200
@@ -49,3 +51,13 @@ def build(tree: Path, target: Path, module: str, *options: str) -> None:
     argv = ["env", f"SOURCE_DATE_EPOCH={EPOCH}", sys.executable, "-c", RUN, f"release.{module}", f"--target={target}"]
     done = subprocess.run([*argv, *options], cwd=tree, capture_output=True, text=True, timeout=BUILD, check=False)
     assert done.returncode == 0, done.stderr
+
+
+def main(target: str) -> None:
+    """Build the agent's package of the last release, for the Molecule scenario ``upgrade_from_previous``."""
+    with tempfile.TemporaryDirectory() as scratch:
+        build(export(list(RELEASED)[-1], Path(scratch) / "source"), Path(target).resolve(), "package")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
