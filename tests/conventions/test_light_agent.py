@@ -1,6 +1,5 @@
 """The agent stays light: importing it loads no web framework, no database and no model library."""
 
-import importlib.util
 import json
 import subprocess
 import sys
@@ -29,8 +28,6 @@ def _loaded(module: str) -> set[str]:
     "module", ["nanny_ops.agent.app", "nanny_ops.cli.node.main", "nanny_ops.protocol.wire", "nanny_ops.helper.app"]
 )
 def test_agent_imports_no_heavy_modules(module: str) -> None:
-    if importlib.util.find_spec(module) is None:
-        pytest.skip(f"{module} is not written yet")
     assert _loaded(module) & set(HEAVY) == set()
 
 

@@ -29,7 +29,8 @@ def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) ->
         window = {"name": "soon", "at": stamp(now() + timedelta(seconds=AHEAD)), "duration_seconds": 3600}
         site.operator.post("/api/windows", json=window).raise_for_status()
         terms = {"select": {"vmids": [site.post.vmid]}, "policy": {"mode": "apply", "script_id": script}}
-        site.operator.post("/api/schedules", json={"name": "web", "window": "soon", "offline": True, **terms})
+        schedule = {"name": "web", "window": "soon", "offline": True, **terms}
+        site.operator.post("/api/schedules", json=schedule).raise_for_status()
         agent.wait_for_log("event=schedule_stored orders=1", deadline=PATIENCE)
         site.server.kill()
         agent.kill()

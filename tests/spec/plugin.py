@@ -1,13 +1,11 @@
 """The pytest side of the row record: collects ``rows(...)`` markers of passed tests and refuses unknown ids."""
 
 import os
+from collections.abc import Generator
 
 import pytest
 
 from tests.spec.rows import all_rows, merge_record
-
-#: Markers whose tests must not be skipped in continuous integration: a skip there would prove nothing.
-NEVER_SKIPPED = ("lxc", "machine", "postgres")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -22,15 +20,26 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> object:
-    """Turn a skip into a failure where continuous integration promised the real thing."""
+def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Fail a test that is skipped in continuous integration."""
     report = yield
-    if report.skipped and os.environ.get("CI") == "true":
-        promised = [name for name in NEVER_SKIPPED if item.get_closest_marker(name)]
-        if promised:
-            report.outcome = "failed"
-            report.longrepr = f"skipped although CI=true promises {promised[0]}: {report.longrepr}"
+    _forbid_skip(report)
     return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """Fail a whole file that is skipped in continuous integration."""
+    report = yield
+    _forbid_skip(report)
+    return report
+
+
+def _forbid_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
+    """Continuous integration has everything that tests need, and a skip there would prove nothing."""
+    if report.skipped and not hasattr(report, "wasxfail") and os.environ.get("CI") == "true":
+        report.outcome = "failed"
+        report.longrepr = f"skipped, which CI=true does not allow: {report.longrepr}"
 
 
 class RowRecorder:

@@ -36,6 +36,7 @@ def run_rows(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pyte
     """A small project that uses the plugin and writes its record beside itself."""
     pytester.makeini("[pytest]\nmarkers =\n  rows(*ids): x\n  lxc: x\n")
     root = Path(__file__).parents[2]
+    monkeypatch.delenv("CI", raising=False)
     monkeypatch.setenv("PYTHONPATH", str(root))
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     pytester.makeconftest(
@@ -66,9 +67,19 @@ def test_an_unknown_row_stops_the_run(run_rows: pytest.Pytester) -> None:
     result.stderr.fnmatch_lines(["*no such specification row: G9-XX-99*"])
 
 
-def test_a_promised_test_may_not_be_skipped_in_ci(run_rows: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
-    run_rows.makepyfile("import pytest\n@pytest.mark.lxc\ndef test_real(): pytest.skip('no lxc here')\n")
+@pytest.mark.parametrize(
+    ("source", "outcome"),
+    [
+        ("def test_real(): pytest.skip('no lxc here')", "failed"),
+        ("@pytest.mark.skipif(True, reason='no promtool here')\ndef test_real(): pass", "errors"),
+        ("pytest.importorskip('not_installed')", "errors"),
+    ],
+)
+def test_no_test_may_be_skipped_in_ci(
+    run_rows: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, source: str, outcome: str
+) -> None:
+    run_rows.makepyfile(f"import pytest\n{source}\n")
     monkeypatch.setenv("CI", "false")
     run_rows.runpytest_subprocess().assert_outcomes(skipped=1)
     monkeypatch.setenv("CI", "true")
-    run_rows.runpytest_subprocess().assert_outcomes(failed=1)
+    assert run_rows.runpytest_subprocess().parseoutcomes() == {outcome: 1}

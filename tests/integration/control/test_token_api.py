@@ -93,7 +93,9 @@ def test_secrets_are_shown_once_and_kept_nowhere(server: Server, operator: httpx
     register(server, secrets[0])
     with client_of(server, secrets[1]) as automation:
         assert automation.get("/api/agents").status_code == 200
-    for file in server.data_dir.glob("nanny-ops.db*"):
+    files = list(server.data_dir.glob("nanny-ops.db*"))
+    assert files
+    for file in files:
         assert not any(secret.encode() in file.read_bytes() for secret in secrets)
     assert not any(secret in server.log() for secret in secrets)
 

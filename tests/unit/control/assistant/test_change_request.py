@@ -165,7 +165,9 @@ def test_the_requests_in_the_docs_are_accepted(site: Site) -> None:
 
 
 def test_each_nearest_command_exists_with_its_options() -> None:
-    for text in re.findall(r"'nanny-ops ([^']+)'", " ".join(intent.NEAREST.values())):
+    named = re.findall(r"'nanny-ops ([^']+)'", " ".join(intent.NEAREST.values()))
+    assert named
+    for text in named:
         command: Any = get_command(app)
         words = shlex.split(text.replace("node patch", "node patch run").replace("patch GUEST", "patch now"))
         while hasattr(command, "get_command"):

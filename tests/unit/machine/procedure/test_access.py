@@ -1,5 +1,6 @@
 """The private file: written for its owner alone, and not believed where others could have touched it."""
 
+import socket
 from pathlib import Path
 
 import pytest
@@ -42,4 +43,8 @@ def test_the_token_does_not_show() -> None:
 
 
 def test_connecting_sends_nothing() -> None:
-    connect(ACCESS.access).close()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.setblocking(False)
+        connect(ProxmoxAccess(url=f"https://127.0.0.1:{listener.getsockname()[1]}", token="a@pve!b=c")).close()
+        with pytest.raises(BlockingIOError):  # a connection would wait here, even a closed one
+            listener.accept()
