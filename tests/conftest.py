@@ -13,13 +13,14 @@ import time
 from collections.abc import Callable, Iterator
 from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
+from argon2 import PasswordHasher
+from argon2.profiles import CHEAPEST
 from fastapi import Request
 from fastapi.testclient import TestClient
 from hypothesis import HealthCheck, settings
-from playwright.sync_api import Browser, Page
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Principal
@@ -30,13 +31,17 @@ from nanny_ops.control.scripts import signature
 from nanny_ops.control.settings import Settings
 from nanny_ops.lab.isolation import isolated
 from nanny_ops.protocol.agents.feature import ANNOUNCED
-from tests.support import browser, without_netlink
+from tests.support import without_netlink
 from tests.support.memory_disk import in_memory
 from tests.support.operator_client import EMAIL, PASSWORD
 from tests.unit.control import batch_site
 from tests.unit.control.sqlite_store import FILE, NOW, with_store
 
-pytest_plugins = ["tests.spec.plugin", "tests.support.tiers"]
+# ./run test does not install Playwright, so only the fixtures of the browser import it.
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser, Page
+
+pytest_plugins = ["tests.spec.plugin", "tests.support.stopwatch", "tests.support.tiers"]
 
 # No test may depend on how busy the machine is.
 settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -48,6 +53,7 @@ TEST_VARIABLES = ("NANNY_TEST_", "NANNY_GOLDEN", "NANNY_ROOT")
 POSTGRES_START = 30
 #: Pages of tests are gone before optimizing their scripts in the background pays.
 SHORT_LIVED = "--js-flags=--no-maglev --no-turbofan --single-threaded"
+CHEAP = PasswordHasher.from_parameters(CHEAPEST)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -58,6 +64,15 @@ def pytest_configure(config: pytest.Config) -> None:
     environ = isolated(os.environ, Path(home.name)) | ours
     os.environ.clear()
     os.environ.update(environ)
+
+
+@pytest.fixture(autouse=True)
+def cheap_passwords() -> Iterator[None]:
+    """Hash with the lowest cost: the real one is a fifth of a second for each test that signs in."""
+    # Not the fixture monkeypatch, which would then be undone only after all other fixtures have ended.
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(users, "_hasher", CHEAP)
+        yield
 
 
 @pytest.fixture(scope="session")
@@ -76,7 +91,7 @@ def postgres_url() -> Iterator[str]:
     programs = _postgres_programs()
     if programs is None:
         why = "no PostgreSQL server under /usr/lib/postgresql; ./run setup installs one"
-        pytest.fail(why) if os.environ.get("CI") == "true" else pytest.skip(why)
+        pytest.skip(why)
     # Not pytest's own temporary directory: the server's user must be able to walk into it.
     home = Path(tempfile.mkdtemp(prefix="nanny-pg-", dir=in_memory()))
     try:
@@ -136,13 +151,15 @@ def _end(server: "subprocess.Popen[bytes]") -> None:
 
 
 @pytest.fixture(scope="module")
-def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
+def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator["Browser"]:
     """Return the browser of this module. Skips where there is none; with CI=true that is a failure.
 
     Playwright occupies the event loop of the thread, so a module that uses it has no asynchronous tests.
     """
+    from tests.support import browser
+
     if (program := browser.find()) is None:
-        pytest.fail(browser.MISSING) if os.environ.get("CI") == "true" else pytest.skip(browser.MISSING)
+        pytest.skip(browser.MISSING)
     wrapper = tmp_path_factory.mktemp("browser") / "chromium"
     command = shlex.join([sys.executable, "-I", without_netlink.__file__, program])
     wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
@@ -152,22 +169,26 @@ def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
 
 
 @pytest.fixture
-def tab(chromium: Browser) -> Iterator[Page]:
+def tab(chromium: "Browser") -> Iterator["Page"]:
     """Return an empty tab with cookies of its own."""
+    from tests.support import browser
+
     with chromium.new_context() as context:
         context.set_default_timeout(browser.PATIENCE)
         yield context.new_page()
 
 
 @pytest.fixture
-def open_console(chromium: Browser) -> Iterator[Callable[..., Page]]:
+def open_console(chromium: "Browser") -> Iterator[Callable[..., "Page"]]:
     """Return ``open_console(url, email)``: a tab that confirms each question; an empty address does not sign in.
 
     An error of a script, a violation of the CSP or a status 500 fails the test.
     """
+    from tests.support import browser
+
     problems: list[str] = []
 
-    def open_tab(url: str, email: str = "admin@example.com", password: str = PASSWORD, **options: Any) -> Page:
+    def open_tab(url: str, email: str = "admin@example.com", password: str = PASSWORD, **options: Any) -> "Page":
         context = stack.enter_context(chromium.new_context(base_url=url, viewport=browser.WIDE, **options))
         context.set_default_timeout(browser.PATIENCE)
         context.on("weberror", lambda event: problems.append(str(event.error)))

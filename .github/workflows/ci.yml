@@ -42,6 +42,46 @@ jobs:
           persist-credentials: false
       - run: .ci/run
 
+  shard:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container: *debian
+    strategy:
+      fail-fast: false
+      matrix:
+        name:
+          - agent-upgrade
+          - packages
+          - collection
+          - balancer
+          - lab
+          - managers
+          - browser
+          - virtual-machines
+          - diagnosis
+          - upgrades
+          - postgres-maintenance
+          - postgres-rollouts
+          - postgres
+          - faults
+          - seeds
+          - roles
+          - molecule-agent
+          - molecule-cluster
+          - molecule-plane
+          - molecule-patch
+          - applications
+          - releases
+          - rehearsals
+          - join
+          - debian-13-clusters
+          - debian-13
+    steps:
+      - *git
+      - *checkout
+      - run: ./run test shard ${{ matrix.name }}
+
   full:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04

@@ -8,6 +8,7 @@ import yaml
 
 from release import carried
 from tests.support.processes import TIME_LIMIT
+from tests.support.shards import SHARDS
 from tests.support.tree import ROOT
 
 PAGE = (ROOT / "docs/development/releasing.md").read_text()
@@ -51,7 +52,9 @@ def test_the_workflow_can_only_read_and_pins_its_actions() -> None:
     jobs = workflow["jobs"].values()
     assert workflow["permissions"] == {"contents": "read"}
     assert not any("permissions" in job for job in jobs)
-    assert [job["steps"][-1]["run"] for job in jobs] == [".ci/run", "./run test full"]
+    commands = [job["steps"][-1]["run"] for job in jobs]
+    assert commands == [".ci/run", "./run test shard ${{ matrix.name }}", "./run test full"]
+    assert workflow["jobs"]["shard"]["strategy"]["matrix"]["name"] == [shard.name for shard in SHARDS]
     actions = [step["uses"] for job in jobs for step in job["steps"] if "uses" in step]
     assert [action for action in actions if not re.search(r"@[0-9a-f]{40}$", action)] == []
 

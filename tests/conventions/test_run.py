@@ -1,12 +1,21 @@
-"""``./run`` says what it can do, and says no with exit code 2."""
+"""``./run`` says what it can do, and says no with exit code 2; CI calls it, and its smaller lock is enough."""
 
+import importlib.metadata
+import re
+import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
+from packaging.utils import canonicalize_name
 
+from tests.support import durations
 from tests.support.processes import TIME_LIMIT
+from tests.support.tiers import REAL
 from tests.support.tree import ROOT
+
+STAGES = ["setup", "lint", "test", "test rest", "coverage-of-spec"]
+IMPORT = re.compile(r"^(?:from|import) (\w[\w.]*)(?: import (\([^)]*\)|.*))?", re.MULTILINE)
 
 
 def _run(*words: str, cwd: Path = ROOT) -> "subprocess.CompletedProcess[str]":
@@ -41,7 +50,61 @@ def test_run_script_exits_2_on_an_unknown_command_or_scenario(words: tuple[str, 
     assert "./run" in done.stderr
 
 
-def test_ci_runs_the_same_commands_as_developers() -> None:
-    lines = [line for line in (ROOT / ".ci" / "run").read_text().splitlines() if line.startswith("./run")]
-    commands = ["setup", "images &", "lint", "test", "coverage-of-spec", "molecule upgrade_from_previous", "test shard"]
-    assert lines == [f"./run {command}" for command in commands]
+def _ci(tmp_path: Path, failing: str) -> tuple["subprocess.CompletedProcess[str]", list[str]]:
+    """Run ``.ci/run`` beside a ``./run`` that only notes its calls, and return those, without the one of images."""
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
+    (tmp_path / "run").write_text(f'#!/bin/sh\necho "$*" >>calls\n[ "$*" != "{failing}" ]\n')
+    (tmp_path / "run").chmod(0o755)
+    done = subprocess.run(["sh", tmp_path / ".ci/run"], capture_output=True, text=True, timeout=TIME_LIMIT, check=False)
+    return done, [call for call in (tmp_path / "calls").read_text().splitlines() if call != "images"]
+
+
+@pytest.mark.parametrize("failing", ["nothing", *STAGES[1:], "test due --fit"])
+def test_ci_runs_and_times_every_stage_and_fails_if_one_does(tmp_path: Path, failing: str) -> None:
+    done, calls = _ci(tmp_path, failing)
+    assert calls == [*STAGES, "test due --fit"]
+    assert done.returncode == (0 if failing == "nothing" else 1)
+    assert list(durations.read_measured(tmp_path / ".cache/durations").stages) == STAGES
+
+
+def test_ci_ends_if_it_cannot_be_set_up(tmp_path: Path) -> None:
+    done, calls = _ci(tmp_path, "setup")
+    assert (done.returncode, calls) == (1, ["setup"])
+
+
+def _locked(name: str) -> set[str]:
+    return set(re.findall(r"(?m)^[a-z][\w.-]*==\S+", (ROOT / "requirements" / f"{name}.txt").read_text()))
+
+
+def test_the_quick_lock_has_the_versions_of_development() -> None:
+    assert _locked("demo") < _locked("quick") < _locked("dev")
+
+
+def _libraries_of(files: set[Path]) -> dict[str, Path]:
+    """Return what files import as they load, also through other files of tests and tools, and one file that does."""
+    found, waiting = {}, list(files)
+    while waiting:
+        file = waiting.pop()
+        for module, names in IMPORT.findall(file.read_text()):
+            found[module.partition(".")[0]] = file
+            place = ROOT / module.replace(".", "/")
+            for path in (place, *(place / name for name in re.findall(r"\w+", names))):
+                source = path.with_suffix(".py")
+                if not module.startswith("nanny_ops") and source not in files and source.exists():
+                    files.add(source)
+                    waiting.append(source)
+    return found
+
+
+def test_the_quick_lock_has_every_library_that_the_quick_tests_import() -> None:
+    """CI has all libraries, so it would not notice that a new user lacks one."""
+    files = {file for folder in durations.UNITS for file in (ROOT / folder).rglob("*.py")}
+    files |= {ROOT / "tests/conftest.py", ROOT / "tests/e2e/conftest.py"}
+    files |= {ROOT / durations.file_of(test) for test in REAL}
+    locked = {canonicalize_name(line.partition("==")[0]) for line in _locked("quick")}
+    owners = importlib.metadata.packages_distributions()
+    libraries = _libraries_of(files)
+    assert "hypothesis" in libraries
+    for name, file in libraries.items():
+        if name in owners and not (ROOT / name).exists() and name != "ansible_collections":
+            assert not locked.isdisjoint(map(canonicalize_name, owners[name])), f"{file} imports {name}"

@@ -1,19 +1,75 @@
-"""Every test runs in each CI run or in one shard, and the proofs of a safe night are in each run."""
+"""Every test is quick, in the rest or in one shard, and the proofs of a safe night are in each run of CI."""
+
+import subprocess
 
 import pytest
 
-from tests.support import selection
+from tests.support import durations, suite
+from tests.support.lanes import Lane
 from tests.support.machines.images import IMAGES
 from tests.support.molecule.scenario import names
-from tests.support.shards import SHARDS, shard_of
-from tests.support.tiers import FIRST, NIGHT
+from tests.support.shards import SHARDS, Shard, shard_of
+from tests.support.tiers import NIGHT, REAL, RECORDED, is_quick
 from tests.support.tree import ROOT
+
+#: They need a Java or a model, and have a word of their own after ``./run test``.
+APART = ("tests/rulebook/", "tests/ollama/")
+FILES = [str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")]
+
+
+def _calls(lanes: list[Lane], marks: str, test: str) -> int:
+    """Return how many calls of pytest collect a test and select these marks."""
+    steps = [step for lane in lanes for step in lane if marks in step.argv]
+    return sum(test.startswith(tuple(word for word in step.argv if word.startswith("tests/"))) for step in steps)
+
+
+def test_one_call_collects_each_file_for_the_rest_and_one_each_test_that_may_be_quick(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(suite.lxc, "missing", list)
+    first, rest = suite.Plan().first(), suite.Plan().rest()
+    files = [file for file in FILES if not file.startswith(APART)]
+    assert len(files) > 500
+    assert [file for file in files if _calls(rest, "not quick and not shard", file) != 1] == []
+    may_be_quick = [*REAL, *(file for file in files if durations.can_be_quick(file, ()))]
+    assert [test for test in may_be_quick if _calls(first, "quick", test) != 1] == []
+
+
+def test_no_test_of_this_run_is_in_two_parts(request: pytest.FixtureRequest) -> None:
+    for item in request.session.items:
+        assert len([*item.iter_markers("quick"), *item.iter_markers("shard")]) <= 1, item.nodeid
+
+
+@pytest.mark.parametrize("shard", SHARDS, ids=lambda shard: shard.name)
+def test_a_shard_gets_and_collects_the_places_that_it_names(shard: Shard) -> None:
+    assert all(shard_of(place, is_repeat=False) == shard for place in shard.files)
+    assert all(shard_of(place, is_repeat=True) == shard for place in shard.repeats)
+    lanes = suite.Plan().shard(shard)
+    assert all(_calls(lanes, f"shard(name='{shard.name}')", place) == 1 for place in shard.files + shard.repeats)
 
 
 def test_the_tables_name_files_and_images_that_exist() -> None:
-    paths = [*FIRST, *(path for shard in SHARDS for path in shard.files + shard.repeats)]
-    assert [path for path in paths if not (ROOT / path).exists()] == []
+    for path in {*NIGHT, *(path for shard in SHARDS for path in shard.paths)}:
+        if "*" in path:
+            assert subprocess.check_output(["git", "ls-files", path], cwd=ROOT), path
+        else:
+            assert (ROOT / path).exists(), path
     assert {image for shard in SHARDS for image in shard.images} <= IMAGES.keys()
+
+
+@pytest.mark.parametrize("test", REAL)
+def test_the_real_patch_and_rollback_exist_and_are_in_no_shard(test: str) -> None:
+    assert f"\ndef {durations.function_of(test)}(" in (ROOT / durations.file_of(test)).read_text()
+    assert shard_of(test, is_repeat=False) is None
+    assert is_quick(test, ["lxc"])
+
+
+def test_a_unit_test_is_quick_unless_it_is_recorded_as_slow_or_needs_more(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(RECORDED.functions, "test_slow", durations.Seconds(9, 9))
+    assert is_quick("tests/unit/test_new.py::test_new[a::b]", ["parametrize"])
+    assert not is_quick("tests/unit/moved/test_new.py::test_slow[1]", [])
+    assert not is_quick("tests/unit/test_new.py::test_new", ["postgres"])
+    assert not is_quick("tests/e2e/test_new.py::test_new", [])
 
 
 @pytest.mark.parametrize("path", NIGHT)
@@ -22,24 +78,11 @@ def test_a_proof_of_a_safe_night_is_in_no_shard(path: str) -> None:
     assert "mark.repeat" not in (ROOT / path).read_text()
 
 
-def test_ci_or_a_shard_plays_each_molecule_scenario() -> None:
-    lines = [line.removeprefix("./run ") for line in (ROOT / ".ci" / "run").read_text().splitlines()]
-    lines += [command for shard in SHARDS for command in shard.commands]
+def test_a_shard_plays_each_molecule_scenario() -> None:
+    lines = [command for shard in SHARDS for command in shard.commands]
     assert sorted(word for line in lines if line.startswith("molecule ") for word in line.split()[1:]) == names()
-
-
-def test_successive_commits_take_each_shard_in_turn() -> None:
-    assert {selection.choose("", commits) for commits in range(1400, 1400 + len(SHARDS))} == set(SHARDS)
-    assert selection.choose("2", 0) == selection.choose("browser", 0) == SHARDS[1]
-    assert selection.choose("0", 0) is None
 
 
 def test_the_guide_for_contributors_names_each_shard() -> None:
     text = (ROOT / "CONTRIBUTING.md").read_text()
     assert [shard.name for number, shard in enumerate(SHARDS, 1) if f"| {number} `{shard.name}` |" not in text] == []
-
-
-def test_quick_adds_the_mirrors_of_changed_files_once() -> None:
-    changed = ["nanny_ops/agent/worker.py", "nanny_ops/control/rollouts/step.py", "nanny_ops/cli/node/none.py", "run"]
-    added = set(selection.quick(changed)) - set(selection.QUICK)
-    assert added == {"tests/unit/agent/test_worker.py", "tests/unit/cli/node"}

@@ -1,6 +1,6 @@
 """The three commands of the README, and those of docs/getting-started.md, are typed on new machines as they stand.
 
-Proxmox VE 8 is one node that installs from the archive, with DHCP. Proxmox VE 9, in ``./run test full``, is three
+Proxmox VE 8 is one node that installs from the archive, with DHCP. Proxmox VE 9, in a shard, is three
 nodes, a clone, and a fixed address. No machine has a route out of the testbed's network.
 """
 

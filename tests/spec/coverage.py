@@ -35,7 +35,7 @@ def report(rows: dict[str, Row], proofs: dict[str, list[str]], shards: dict[str,
 def main() -> int:
     """Print the table and return the exit code."""
     if not RECORD.exists():
-        print("No record of a test run; type ./run test first.", file=sys.stderr)
+        print("No record of a test run; type ./run test all first.", file=sys.stderr)
         return 1
     rows, proofs = all_rows(), proofs_by_row(read_record())
     shards = {row: shard.name for shard in SHARDS for row in rows_of(shard)}

@@ -1,4 +1,4 @@
-"""Mark the tests that are repeats or belong to a shard, and choose the order in which the files begin."""
+"""Mark the tests that are quick, are repeats or belong to a shard, and choose the order in which the files begin."""
 
 import os
 import re
@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 import pytest
 
+from tests.support import durations
 from tests.support.shards import shard_of
 
 #: The Debians of whole machines.
@@ -21,25 +22,12 @@ NIGHT = (
     "tests/machines/test_two_nights.py",
     "tests/machines/test_verdicts.py",
 )
-#: The files that take longest or mostly wait. They begin first, so that no core is idle while the last one ends.
-FIRST = (
-    *NIGHT,
-    "tests/e2e/test_patch_managers.py",
-    "tests/e2e/test_console.py",
-    "tests/e2e/test_demo.py",
-    "tests/machines/test_getting_started.py",
-    "tests/machines/test_package.py",
-    "tests/integration/faults/",
-    "tests/e2e/test_faults.py",
-    "tests/e2e/test_fleet_facts.py",
-    "tests/e2e/test_outcomes.py",
-    "tests/e2e/test_patch_trouble.py",
-    "tests/e2e/test_snapshot_prune.py",
-    "tests/integration/test_apt_trouble.py",
-    "tests/integration/test_procedure.py",
-    "tests/integration/test_protection_faults.py",
-    "tests/integration/test_proxmox_orders.py",
+#: The patch and the rollback of a real container that ``./run test`` has as root.
+REAL = (
+    "tests/e2e/test_patch_container.py::test_an_apply_upgrades_exactly_what_it_reports",
+    "tests/e2e/test_patch_trouble.py::test_patch_that_breaks_a_service_is_rolled_back_and_the_service_recovers",
 )
+RECORDED = durations.read()
 #: The SQL is here. Other unit tests that ask for the fixture ``database`` are repeats on PostgreSQL.
 STORE = re.compile(r"tests/unit/control/(db/|\w+/(store/|test_store))")
 
@@ -61,15 +49,33 @@ def suite_of(nodeid: str) -> str:
     return next((suite for suite in SUITES if suite in nodeid.partition("[")[2]), "")
 
 
+def is_quick(nodeid: str, marks: Iterable[str]) -> bool:
+    """Return whether ``./run test`` has a test that is in no shard. A unit test is quick until it is found slow."""
+    if durations.can_be_quick(nodeid, marks):
+        return durations.function_of(nodeid) not in RECORDED.functions
+    return nodeid in REAL
+
+
+def rank(nodeid: str) -> tuple[bool, float]:
+    """Return a test's place in a run. Long files begin first, so that no core is idle while the last one ends."""
+    file = durations.file_of(nodeid)
+    return file not in NIGHT, -RECORDED.files.get(file, durations.Seconds()).wall
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the repeats on PostgreSQL, and the tests of each shard."""
+    """Mark the repeats on PostgreSQL and on Debian 13, and then the tests of each shard and the quick ones."""
     parameters = item.callspec.params if hasattr(item, "callspec") else {}
     if parameters.get("database") == "postgres" and not STORE.match(item.nodeid):
         item.add_marker(pytest.mark.repeat)
-    if shard := shard_of(item.nodeid, is_repeat=item.get_closest_marker("repeat") is not None):
+    if item.nodeid.startswith("tests/machines/") and suite_of(item.nodeid) == SUITES[1]:
+        item.add_marker(pytest.mark.repeat)
+    marks = {mark.name for mark in item.iter_markers()}
+    if shard := shard_of(item.nodeid, is_repeat="repeat" in marks):
         item.add_marker(pytest.mark.shard(name=shard.name))
+    elif is_quick(item.nodeid, marks):
+        item.add_marker(pytest.mark.quick)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Begin with the files of ``FIRST``."""
-    items.sort(key=lambda item: not item.nodeid.startswith(FIRST))
+    """Begin with the longest files."""
+    items.sort(key=lambda item: rank(item.nodeid))

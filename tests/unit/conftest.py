@@ -8,27 +8,13 @@ from pathlib import Path
 
 import httpx
 import pytest
-from argon2 import PasswordHasher
-from argon2.profiles import CHEAPEST
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.client import Client
-from nanny_ops.control.accounts import users
 from tests.support.memory_disk import in_memory
 from tests.support.operator_client import Command
-
-CHEAP = PasswordHasher.from_parameters(CHEAPEST)
-
-
-@pytest.fixture(autouse=True)
-def cheap_passwords() -> Iterator[None]:
-    """Hash with the lowest cost: the real one is a fifth of a second for each test that signs in."""
-    # Not the fixture monkeypatch, which would then be undone only after all other fixtures have ended.
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(users, "_hasher", CHEAP)
-        yield
 
 
 @pytest.fixture(scope="session")

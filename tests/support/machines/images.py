@@ -39,8 +39,8 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "kernel": boot_files,
     "diagnosis": lambda cache: machine_image(cache, "bookworm", more=PACKAGES),
 }
-#: What ``./run test`` boots; shards and ``./run test full`` need the others.
-USUAL = ("demo", "machine-12", "machine-12-demo", "machine-13", "machine-13-demo", "services", "docker")
+#: What ``./run test rest`` boots; shards and ``./run test full`` need the others.
+USUAL = ("demo", "machine-12", "machine-12-demo", "machine-13", "machine-13-demo", "services")
 
 
 log = logging.getLogger(__name__)
@@ -59,9 +59,10 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Make images; return 1 when one could not be made."""
     parser = argparse.ArgumentParser(prog="./run images", description="Make the images that tests boot.")
     parser.add_argument(
-        "names", nargs="*", metavar="NAME", help=f"Of {', '.join(IMAGES)}; by default those of ./run test."
+        "names", nargs="*", metavar="NAME", help=f"Of {', '.join(IMAGES)}; by default those of ./run test rest."
     )
     parser.add_argument("--list", action="store_true", help="Print the names and make nothing.")
+    parser.add_argument("--all", action="store_true", help="Make every image.")
     options = parser.parse_args(argv)
     if options.list:
         print(*IMAGES)
@@ -73,7 +74,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         log.warning("No images are made here: %s", " ".join(missing))
         return 0
     try:
-        make(cache_dir(dict(os.environ)), options.names or USUAL)
+        make(cache_dir(dict(os.environ)), list(IMAGES) if options.all else options.names or USUAL)
     except NannyError as error:
         print(f"images: {error}", file=sys.stderr)
         return 1
