@@ -66,6 +66,7 @@ log = logging.getLogger("nanny_ops.machine.supervisor")  # whose __name__ is __m
 #: Seconds between two checks of a script that has lost its supervisor, and until it is killed after a cancel.
 ORPHAN_PAUSE, ORPHAN_GRACE = 1.0, 10.0
 NOTHING_CHANGED = "The order was cancelled before its script began; nothing was changed."
+NOT_CONTINUED = "The job was interrupted and is not continued; check its target, whose snapshots are kept."
 
 Choose = Callable[[int | None, Mapping[str, str]], Target]
 Connect = Callable[[ProxmoxAccess], access.ApiClient]
@@ -96,9 +97,13 @@ class Supervisor:
         start_time = self.now()
         log.info("event=job_supervised job=%s", self.directory.name)
         journal = self.open_journal(self.directory, self.now)
-        if journal.facts.get("began"):
-            start_time = clock.parse_stamp(journal.facts["began"])
-        result, ended = self._execute(journal), self.now()
+        if journal.facts.began:
+            start_time = clock.parse_stamp(journal.facts.began)
+        if journal.problem:  # a guess could repeat the script, or leave out a rollback
+            result = _result(RunResult(Outcome.UNKNOWN, f"{journal.problem} {NOT_CONTINUED}"))
+        else:
+            result = self._execute(journal)
+        ended = self.now()
         milliseconds = max(0, round((ended - start_time).total_seconds() * 1000))
         at, until = clock.stamp(start_time), clock.stamp(ended)
         write_result(self.directory, replace(result, started_at=at, finished_at=until, duration_ms=milliseconds))
@@ -109,7 +114,7 @@ class Supervisor:
         if not started and (self.directory / "cancel").exists():
             return _result(RunResult(Outcome.CANCELLED, NOTHING_CHANGED))
         job = read_order(self.directory)
-        if problem := check_job(job, journal.facts.get("seal", "") if started else self.seal):
+        if problem := check_job(job, journal.facts.seal if started else self.seal):
             lost = RunResult(Outcome.UNKNOWN, SCRIPT_LOST)  # a job without a valid order must not be touched
             return _result(lost if started else RunResult(problem.outcome, problem.reason))
         with ExitStack() as stack:
@@ -174,6 +179,9 @@ class Supervisor:
             message = "The script has no '#!' line with the full path of a program."
             return _result(RunResult(Outcome.INTERPRETER_MISSING, message))
         call, context = self._call(job, stack), self._context(job, journal, stack)
+        if journal.unreadable:
+            names = ", ".join(sorted(journal.unreadable))
+            context.notes.append(f"The report lacks what could not be read in the job's journal: {names}.")
         workflow = _workflow_class(context.plan)(
             context, lambda started: self._run(context, call, started), lambda: self._resume(context, call)
         )

@@ -150,7 +150,7 @@ def test_a_guest_that_may_be_busy_is_not_patched_even_if_protection_is_only_pref
     assert (halted.value.problem.outcome, says in halted.value.problem.reason) == (Outcome.UNPROTECTED, True)
     lab.faults.clear()
     lab.cluster.update(SNAP, lock=None)
-    if (name := one.journal.facts["snapshot"]) in lab.cluster.guests[SNAP].snapshots:
+    if (name := one.journal.facts.snapshot) in lab.cluster.guests[SNAP].snapshots:
         snapshot.delete(api, Guest("pve1", "lxc", SNAP), name, pace=QUICK)
 
 
@@ -227,7 +227,7 @@ def test_at_the_limit_a_backup_replaces_one_of_ours_but_never_the_oldest_or_the_
     else:
         assert "was created" in protection.protect(one)
     assert [volume.created for volume in old if volume in five.volumes["pve1"]] == left
-    assert one.journal.facts.get("removed", []) == [backup_name(item.volid) for item in old if item.created not in left]
+    assert one.journal.facts.removed_snapshots == [backup_name(item.volid) for item in old if item.created not in left]
 
 
 def test_the_file_system_of_a_path_is_read_from_the_node() -> None:

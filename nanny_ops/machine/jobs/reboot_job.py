@@ -66,29 +66,31 @@ class RebootRun:
         """Keep only the PATH of the caller's environment."""
         self.environ = {"PATH": self.environ.get("PATH", os.defpath), "LC_ALL": "C", "HOME": "/root"}
         self.jobs_dir = self.directory.parent
-        self.problem = str(self.journal.facts.get("problem", ""))
-        self.stopped = bool(self.journal.facts.get("stopped"))
+        self.problem = self.journal.facts.reboot_problem
+        self.stopped = self.journal.facts.left_stopped
 
     def execute(self, release: Callable[[], None] = lambda: None) -> JobResult:
         """Reboot the target at most once, however often this is called, and return the result.
 
         ``release`` unlocks the target for the guest starter.
         """
-        if "before" not in self.journal.facts:
+        before = self.journal.facts.boot_marker
+        if before is None:
             try:
-                self.journal.note(before=self._marker())
+                before = self._marker()
+                self.journal.note(boot_marker=before)
             except MachineError as error:
                 outcome = error.details.get("outcome") if isinstance(error, VerbRefused) else None
                 return JobResult(outcome=outcome or Outcome.AGENT_ERROR.value, reason=error.message)
         if not self._started.exists():
             self._reboot_host() if self.job.vmid is None else self._reboot_guest(self.job.vmid)
-            self.journal.note(problem=self.problem, stopped=self.stopped)
+            self.journal.note(reboot_problem=self.problem, left_stopped=self.stopped)
         release()
         if not self._started.exists():
             return JobResult(outcome=Outcome.BLOCKED.value, reason=self.problem)
         if self.job.vmid is not None:
             self.start_later(pending_start.folder_of(self.jobs_dir))
-        return self._await_boot(str(self.journal.facts["before"]))
+        return self._await_boot(before)
 
     @property
     def _started(self) -> Path:
@@ -147,7 +149,7 @@ class RebootRun:
 
     def _await_boot(self, before: str) -> JobResult:
         """Wait for a new boot marker; a problem ends the wait, unless the guest may still be started in time."""
-        start_time = clock.parse_stamp(str(self.journal.facts["began"]))
+        start_time = clock.parse_stamp(self.journal.facts.began)
         while True:
             after = self._marker_or_none()
             proved = bool(after) and after != before

@@ -49,7 +49,7 @@ class RollbackRun:
         except (StepFailed, MachineError) as error:
             problem = (error if isinstance(error, StepFailed) else to_step_failed(error)).problem
             outcome, reason = problem.outcome, problem.reason
-            if "ran" in self.journal.facts:
+            if self.journal.facts.guest_ran is not None:
                 outcome, reason = Outcome.UNKNOWN, f"The rollback was begun, and its end is unknown. {reason}"
         return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP])
 
@@ -72,12 +72,12 @@ class RollbackRun:
                 seconds=self.job.timeout_seconds,
                 now=self.now,
             )
-            if "ran" in self.journal.facts:
+            if self.journal.facts.guest_ran is not None:
                 outcome, reason = self._resume(steps, guest)
             else:
                 preflight.check_quorum(api, credentials.pmxcfs)
                 self._check(steps, guest)
-                self.journal.note(ran=power.current(api, guest).get("status") != "stopped")
+                self.journal.note(guest_ran=power.current(api, guest).get("status") != "stopped")
                 outcome, reason = self._roll_back(steps, guest)
             return self._restore_power(steps, outcome, reason)
 
@@ -100,7 +100,7 @@ class RollbackRun:
     def _roll_back(self, steps: GuestRollback, guest: Guest) -> tuple[Outcome, str]:
         """Stop the guest and roll it back. Raises ProxmoxError if the end of the task is unknown."""
         try:
-            steps.run(must_run=self.journal.facts["ran"])
+            steps.run(must_run=bool(self.journal.facts.guest_ran))
         except ProxmoxError as error:
             if steps.has_task:
                 raise
@@ -111,7 +111,7 @@ class RollbackRun:
 
     def _resume(self, steps: GuestRollback, guest: Guest) -> tuple[Outcome, str]:
         """Wait for the task of a killed supervisor. Raises ProxmoxError."""
-        if self.journal.facts.get("rolled_back"):
+        if self.journal.facts.rolled_back:
             return Outcome.OK, f"The {guest} was rolled back to {steps.name}."
         if steps.has_task:
             return self._roll_back(steps, guest)
@@ -120,7 +120,7 @@ class RollbackRun:
 
     def _restore_power(self, steps: GuestRollback, outcome: Outcome, reason: str) -> tuple[Outcome, str]:
         """Start a guest that ran, also after a failure; if that fails too, the guest starter goes on trying."""
-        if not self.journal.facts["ran"]:
+        if not self.journal.facts.guest_ran:
             return outcome, f"{reason} It was stopped, and stays so."
         try:
             steps.start(must_run=True)

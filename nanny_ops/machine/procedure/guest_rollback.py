@@ -36,7 +36,7 @@ class GuestRollback:
     @property
     def has_task(self) -> bool:
         """Return whether a task was started that is not known to have failed."""
-        return bool(self.journal.facts.get("rollback_task"))
+        return bool(self.journal.facts.rollback_task)
 
     def check(self, busy_seconds: float) -> None:
         """Find what Proxmox VE would refuse, before the guest is stopped. Raises SnapshotInTheWay, ProxmoxError."""
@@ -57,7 +57,7 @@ class GuestRollback:
         if not self.has_task:
             self._begin(guest, must_run=must_run)
         try:
-            task.follow(api, Upid.parse(self.journal.facts["rollback_task"]), self.seconds, pace=self.pve.pace)
+            task.follow(api, Upid.parse(self.journal.facts.rollback_task), self.seconds, pace=self.pve.pace)
         except ProxmoxError as error:
             if task.has_ended(error):
                 self.journal.note(rollback_task="")
@@ -68,7 +68,7 @@ class GuestRollback:
         """Start the guest; with ``must_run`` the guest starter goes on trying after a failure. Raises ProxmoxError."""
         api, guest = self.pve.api, self.pve.find()
         try:
-            if self.journal.facts.get("rolled_back"):  # the lock may outlast the task
+            if self.journal.facts.rolled_back:  # the lock may outlast the task
                 power.await_idle(api, guest, snapshot.IDLE, pace=self.pve.pace)
             power.start(api, guest, pace=self.pve.pace)
         except ProxmoxError:

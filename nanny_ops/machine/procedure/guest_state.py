@@ -24,14 +24,14 @@ exit 0
 
 def start(context: JobContext) -> str:
     """Start a guest that was stopped and wait until it can run programs. Raises StepFailed, ProxmoxError."""
-    if context.pve is None or context.journal.facts.get("found") != "stopped":
+    if context.pve is None or not context.journal.facts.was_stopped:
         raise Skip("The guest is already running.")
     api, guest = context.pve.api, context.pve.find()
     status = power.current(api, guest)
     managed = ha.manages(status)
     ha.check(guest, status)
     # Recorded before the start: after a crash, the next supervisor has to stop the guest and restore its HA state.
-    context.journal.note(started=True, **({"ha_wanted": _ha_state(context, guest)} if managed else {}))
+    context.journal.note(started_guest=True, ha_wanted=_ha_state(context, guest) if managed else "")
     power.start(api, guest, pace=context.pace)
     await_ready(context)
     return "The guest was stopped and has been started for this job."
@@ -52,12 +52,12 @@ def await_ready(context: JobContext, *, check_cancelled: bool = True) -> None:
 
 def restore(context: JobContext) -> str:
     """Stop a guest that this job started, whatever the job's outcome. Raises StepFailed, Skip."""
-    if context.pve is None or not context.journal.facts.get("started"):
+    if context.pve is None or not context.journal.facts.started_guest:
         raise Skip("The guest was not started by this job.")
     if context.job.vmid in {
         entry.vmid for entry in pending_start.list_pending(pending_start.folder_of(context.directory.parent))
     }:
-        context.journal.note(started=False)
+        context.journal.note(started_guest=False)
         raise Skip("The guest is left running: it was stopped only because an earlier order could not start it again.")
     for left in range(STOP_TRIES - 1, -1, -1):
         start_time = context.pace.tick()
@@ -108,7 +108,7 @@ def _ha_state(context: JobContext, guest: Guest) -> str:
 
 def _restore_ha_state(context: JobContext, pve: PveGuest) -> None:
     """Restore the requested HA state; if that fails, only a note is added, since the guest itself is as before."""
-    wanted = context.journal.facts.get("ha_wanted")
+    wanted = context.journal.facts.ha_wanted
     if not wanted:
         return
     guest = pve.find()

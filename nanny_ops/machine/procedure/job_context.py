@@ -10,7 +10,8 @@ from typing import Any
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import ScriptJob
-from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.job_facts import JobFacts
+from nanny_ops.machine.procedure.journal import Journal, with_fields_of
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
@@ -78,13 +79,14 @@ class JobContext:
             self.pace.sleep(min(left, SLICE))
         self.check_cancelled()
 
+    @with_fields_of(JobFacts)
     def remember(self, **facts: Any) -> None:
         """Record facts, also if the node's disk is full, which says nothing about the health of the target."""
         try:
             self.journal.note(**facts)
         except OSError as error:
             self.log(error)
-            self.journal.facts.update(facts)
+            self.journal.note_in_memory(**facts)
 
     def step(self, name: str, work: Callable[[], str]) -> None:
         """Run a step and record it in the journal; ``work`` returns the message. Raises StepFailed."""

@@ -1,7 +1,7 @@
 """Check a target before anything is changed: its node, state and locks, and the quorum of its cluster."""
 
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
@@ -25,8 +25,8 @@ def check(context: JobContext) -> str:
     if row.get("template"):
         raise StepFailed(Outcome.TARGET_STOPPED, f"Guest {context.job.vmid} is a template, which cannot be patched.")
     status = power.current(context.pve.api, context.pve.find())
-    state = "running" if status.get("status") == "running" else "stopped"
-    context.journal.note(found=state, node=context.pve.node)
+    state: Literal["running", "stopped"] = "running" if status.get("status") == "running" else "stopped"
+    context.journal.note(state_before=state, node=context.pve.node)
     if state == "stopped" and not context.plan.start_stopped:
         raise StepFailed(
             Outcome.TARGET_STOPPED,

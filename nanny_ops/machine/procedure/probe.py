@@ -11,6 +11,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks, target_network, target_query
 from nanny_ops.machine.procedure.health.watcher import Watcher
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.network_probe import NetworkCheck
 from nanny_ops.machine.procedure.probe_checks import Health
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -25,7 +26,7 @@ SERVICES = "services"
 _LOCAL = {"localhost", "127.0.0.1", "::1"}
 
 
-def run_probes(context: JobContext, stage: str, watcher: Watcher | None = None) -> list[ProbeResult]:
+def run_probes(context: JobContext, stage: Stage, watcher: Watcher | None = None) -> list[ProbeResult]:
     """Run all probes once, and record the target's own pages that they have seen; ``watcher`` is that of the stage."""
     probes, watcher = context.plan.probes, watcher or Watcher(context, stage)
     pages: list[str] = []
@@ -44,8 +45,17 @@ def run_probes(context: JobContext, stage: str, watcher: Watcher | None = None) 
         if number not in health:
             health[number] = probe_checks.from_error(_network_check(probe)().problem)
     if any(pages):
-        context.remember(**{f"pages_{stage}": pages})
+        _remember_pages(context, stage, pages)
     return [_to_result(probe, stage, health[number]) for number, probe in enumerate(probes)]
+
+
+def _remember_pages(context: JobContext, stage: Stage, pages: list[str]) -> None:
+    if stage == "before":
+        context.remember(pages_before=pages)
+    elif stage == "after":
+        context.remember(pages_after=pages)
+    else:
+        context.remember(pages_after_rollback=pages)
 
 
 def baseline(context: JobContext) -> str:
@@ -53,7 +63,7 @@ def baseline(context: JobContext) -> str:
     results = run_probes(context, "before")
     context.probes += results
     unhealthy = [result.name for result in results if not result.healthy]
-    context.journal.note(ill=unhealthy)
+    context.journal.note(unhealthy_before=unhealthy)
     return (
         f"Not healthy before the change: {', '.join(unhealthy)}."
         if unhealthy
@@ -61,7 +71,7 @@ def baseline(context: JobContext) -> str:
     )
 
 
-def run_until_healthy(context: JobContext, stage: str, *, check_cancelled: bool = True) -> list[ProbeResult]:
+def run_until_healthy(context: JobContext, stage: Stage, *, check_cancelled: bool = True) -> list[ProbeResult]:
     """Watch the services, and then run the other probes until none fails that passed before; return the last results.
 
     They get :data:`TRIES` attempts. Raises StepFailed if the order is cancelled.
@@ -83,7 +93,7 @@ def run_until_healthy(context: JobContext, stage: str, *, check_cancelled: bool 
 
 def newly_unhealthy(context: JobContext, results: Sequence[ProbeResult]) -> list[ProbeResult]:
     """Return the probes that fail now and passed before the change; unknown services are no reason to roll back."""
-    before = set(context.journal.facts.get("ill") or [])
+    before = set(context.journal.facts.unhealthy_before)
     failing = (
         result for result in results if result.healthy is False or (not result.healthy and result.name != SERVICES)
     )
@@ -106,7 +116,7 @@ def display_name(probe: Probe) -> str:
     return plain(f"{probe.kind} {words}".strip())[:255]
 
 
-def _to_result(probe: Probe, stage: str, health: Health) -> ProbeResult:
+def _to_result(probe: Probe, stage: Stage, health: Health) -> ProbeResult:
     healthy, reason = health
     return ProbeResult(name=display_name(probe), stage=stage, healthy=healthy, reason=plain(reason)[:4096])
 

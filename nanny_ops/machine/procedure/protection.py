@@ -50,14 +50,14 @@ def protect(context: JobContext) -> str:
 
 def _check_left_free(context: JobContext, pve: PveGuest, error: ProxmoxError) -> None:
     """Raise StepFailed unless the guest is known to be free after a failure; a task at work may have frozen it."""
-    if not context.journal.facts.get("protecting"):
+    if not context.journal.facts.protecting:
         return
     if not isinstance(error, TaskUnfinished):
         with suppress(ProxmoxError):
             power.await_idle(pve.api, pve.find(), snapshot.SECONDS if _may_run(error) else 0, pace=context.pace)
             context.journal.note(protecting=False)
             return
-    _note(context, why_not=error.message, upid=_task_of(error))
+    context.journal.note(protection=Protection(why_not=error.message, upid=_task_of(error)))
     context.journal.note(left_busy=True)
     raise StepFailed(
         Outcome.UNPROTECTED,
@@ -100,20 +100,19 @@ def get_protection(context: JobContext) -> Protection | None:
     A requested snapshot is named even if it is unknown whether it exists, as after a killed supervisor.
     """
     facts = context.journal.facts
-    protection, requested, removed = facts.get("protection"), facts.get("snapshot"), facts.get("removed", [])
-    if protection is None and requested is None:
+    if facts.protection is None and facts.snapshot is None:
         return None
-    values: dict[str, Any] = {"why_not": INTERRUPTED} if protection is None else protection
-    if requested and values.get("kind", "none") == "none":
-        return Protection(**{**values, "name": requested, "ours": True, "kept": requested not in removed})
-    return Protection(**values)
+    protection = facts.protection or Protection(why_not=INTERRUPTED)
+    if facts.snapshot and protection.kind == "none":
+        return replace(protection, name=facts.snapshot, ours=True, kept=facts.snapshot not in facts.removed_snapshots)
+    return protection
 
 
 def release(context: JobContext, *, needless: bool) -> str:
     """Remove old snapshots of successful jobs, and this job's own if it was ``needless``. Raises StepFailed."""
     if context.pve is None or context.job.vmid is None:
         raise Skip("There are no snapshots to remove.")
-    if context.journal.facts.get("left_busy"):
+    if context.journal.facts.left_busy:
         raise Skip("The guest may still be busy.")
     for record in context.records.of(context.job.vmid):
         # That of a release upgrade must outlast the next patches; the control plane removes it when it expires.
@@ -160,7 +159,8 @@ def _snapshot(context: JobContext, pve: PveGuest) -> str:
     context.journal.note(snapshot=record.name, protecting=True)
     created = snapshot.create(pve.api, guest, purpose, description(context.job.job_id), pace=context.pace)
     at = clock.stamp(datetime.fromtimestamp(created.made, UTC))
-    _note(context, kind="snapshot", name=created.name, made_at=at, ours=True, upid=created.upid)
+    protection = Protection(kind="snapshot", name=created.name, made_at=at, ours=True, upid=created.upid)
+    context.journal.note(protection=protection)
     return f"Snapshot {created.name} was created."
 
 
@@ -187,7 +187,7 @@ def _use_recent_backup(context: JobContext, pve: PveGuest, *, why_not: str = "")
     newest = _find_backup(context, pve) if context.plan.backup_max_age_hours else None
     if newest is None:
         return ""
-    gap = _note_backup(context, pve, newest, why_not=why_not)
+    gap = _note_backup(context, pve, newest, Protection(why_not=why_not))
     return f"Backup {newest['volid']} is recent enough. {gap}".strip()
 
 
@@ -217,7 +217,7 @@ def _create_backup(context: JobContext, pve: PveGuest) -> str:
     Records(context.directory.parent, BACKUPS).add(
         Record(vmid=pve.vmid, name=name, job_id=context.job.job_id, made=made)
     )
-    gap = _note_backup(context, pve, newest, ours=True, upid=created.upid)
+    gap = _note_backup(context, pve, newest, Protection(ours=True, upid=created.upid))
     remark = (
         " The guest was suspended meanwhile, because its storage does not support snapshots." if created.frozen else ""
     )
@@ -270,7 +270,7 @@ def _newest(backups: list[dict[str, Any]], since: float) -> dict[str, Any] | Non
 
 def _continue_unprotected(context: JobContext, reason: str, *, upid: str = "") -> str:
     """Raise StepFailed if the plan requires protection, else Skip to continue without it."""
-    _note(context, why_not=reason, upid=upid)
+    context.journal.note(protection=Protection(why_not=reason, upid=upid))
     if context.plan.protect.startswith("require"):
         raise StepFailed(
             Outcome.UNPROTECTED,
@@ -281,15 +281,12 @@ def _continue_unprotected(context: JobContext, reason: str, *, upid: str = "") -
     raise Skip(f"Continued without protection: {reason}")
 
 
-def _note(context: JobContext, **values: str | bool) -> None:
-    context.journal.note(protection={name: value for name, value in values.items() if value != ""})
-
-
-def _note_backup(context: JobContext, pve: PveGuest, entry: dict[str, Any], **more: str | bool) -> str:
-    """Record a backup as the protection; return which data of the guest is not in it."""
+def _note_backup(context: JobContext, pve: PveGuest, entry: dict[str, Any], origin: Protection) -> str:
+    """Record a backup as the protection, with its ``origin``; return which data of the guest is not in it."""
     volume = str(entry["volid"])
     created_at = _stamp(entry["ctime"])
-    _note(context, kind="backup", name=volume, storage=volume.partition(":")[0], made_at=created_at, **more)
+    backup = replace(origin, kind="backup", name=volume, storage=volume.partition(":")[0], made_at=created_at)
+    context.journal.note(protection=backup)
     try:
         gap = backup_gap(pve.api.get(f"{pve.find().path}/config"))
     except ProxmoxError:
@@ -299,11 +296,11 @@ def _note_backup(context: JobContext, pve: PveGuest, entry: dict[str, Any], **mo
 
 
 def _note_removed(context: JobContext, name: str) -> None:
-    protection = context.journal.facts.get("protection") or {}
-    removed = [*context.journal.facts.get("removed", []), name][-MAX_PATHS:]
-    context.journal.note(removed=removed)
-    if protection.get("name") == name:
-        context.journal.note(protection={**protection, "kept": False})
+    protection = context.journal.facts.protection
+    removed = [*context.journal.facts.removed_snapshots, name][-MAX_PATHS:]
+    context.journal.note(removed_snapshots=removed)
+    if protection is not None and protection.name == name:
+        context.journal.note(protection=replace(protection, kept=False))
 
 
 def _note_strays(context: JobContext, existing: dict[str, snapshot.Snapshot], recorded: set[str]) -> None:

@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import snapshot
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.text import clock
 
 #: Seconds that the task may take; nobody is there to give it more, and a large disk on Ceph is rewritten.
@@ -22,16 +23,20 @@ STARTS = 4
 
 def possible(context: JobContext) -> bool:
     """Return whether the plan allows a rollback and the job has a snapshot."""
-    protection = context.journal.facts.get("protection") or {}
-    return context.plan.rollback == "auto" and protection.get("kind") == "snapshot" and context.pve is not None
+    protection = context.journal.facts.protection
+    has_snapshot = protection is not None and protection.kind == "snapshot"
+    return context.plan.rollback == "auto" and has_snapshot and context.pve is not None
 
 
 def roll_back(context: JobContext) -> str:
     """Roll the guest back, start it, and run the same probes as before. Raises StepFailed."""
-    name = str(context.journal.facts["protection"]["name"])
+    protection = context.journal.facts.protection
+    if protection is None:
+        raise StepFailed(Outcome.ROLLBACK_FAILED, "The job has no snapshot to roll back to.")
+    name = protection.name
     if context.pve is None:
         raise StepFailed(Outcome.ROLLBACK_FAILED, f"The rollback to {name} failed: {context.no_pve}")
-    ran = context.journal.facts.get("found") != "stopped"
+    ran = not context.journal.facts.was_stopped
     steps = GuestRollback(
         pve=context.pve,
         name=name,
@@ -41,11 +46,11 @@ def roll_back(context: JobContext) -> str:
         seconds=SECONDS,
         now=lambda: context.now().timestamp(),
     )
-    if not context.journal.facts.get("rolled_back"):  # if true, an earlier supervisor rolled back and was killed
+    if not context.journal.facts.rolled_back:  # if true, an earlier supervisor rolled back and was killed
         if not steps.has_task:
-            _note_discarded(context)
+            _note_discarded(context, protection)
         _restore_snapshot(context, steps, ran=ran)
-    context.journal.note(started=not ran)
+    context.journal.note(started_guest=not ran)
     _start(context, steps, ran=ran)
     guest_state.await_ready(context, check_cancelled=False)
     if problem := _problem(context):
@@ -64,10 +69,10 @@ def _problem(context: JobContext) -> str:
     return f"whether the guest is healthy is unknown. {watch.reason}" if watch and watch.result == "unknown" else ""
 
 
-def _note_discarded(context: JobContext) -> None:
+def _note_discarded(context: JobContext, protection: Protection) -> None:
     """Record the time since the snapshot, while the guest still runs."""
     protected = context.journal.ended("protect")
-    if made_at := context.journal.facts["protection"].get("made_at") or (protected and protected.started_at):
+    if made_at := protection.made_at or (protected and protected.started_at):
         context.remember(discarded_seconds=max(0, round((context.now() - clock.parse_stamp(made_at)).total_seconds())))
 
 

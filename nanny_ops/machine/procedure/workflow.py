@@ -9,7 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+
+from msgspec import UNSET
 
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import (
@@ -25,6 +26,7 @@ from nanny_ops.machine.procedure import (
 from nanny_ops.machine.procedure.applications import listing, update
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import Failure, ScriptResult
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.run import TAIL, ProcessResult
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe, packages_or_none
@@ -39,7 +41,6 @@ CHANGED = GOOD | {Outcome.PARTIAL}
 UNCHANGED = (Outcome.NOTHING_TO_DO, Outcome.UNTESTED)
 #: Reason for a job whose supervisor was killed before the script.
 CUT_SHORT = "The job's supervisor was killed, for example by a restart of the machine; the script was not run."
-_RESULT_FIELDS = ("exit_code", "timed_out", "stopped", "stdout_truncated", "stderr_truncated", "seconds")
 INTERRUPTED = "A package transaction may be incomplete: the next order reports it, and one with 'repair' repairs it."
 SCRIPT_LOST = "The script was interrupted, for example by a restart of the machine; it was not run again."
 
@@ -65,26 +66,26 @@ class Workflow:
             verdict = RunResult(error.problem.outcome, self._reason_of(error))
         return self._after(verdict)
 
-    def run_plain(self, **facts: str) -> RunResult:
+    def run_plain(self, *, seal: str, began: str) -> RunResult:
         """Run only the script; the journal begins with the given facts, just before the script."""
-        verdict = self.run_script(lambda: self.context.journal.note(script_begun=True, **facts))
+        verdict = self.run_script(lambda: self.context.journal.note(script_begun=True, seal=seal, began=began))
         if self.context.journal.has_entries:
-            self._save_verdict(verdict)
+            self._save_result(verdict)
             self._compare(verdict)
         return replace(verdict, reason=f"{verdict.reason} {comparison.losses(self.context)}".rstrip())
 
     def resume(self) -> RunResult:
         """Continue the job of a killed supervisor, without repeating what it started."""
         hook.stop_interrupted(self.context)
-        stored = self.context.journal.facts.get("verdict")
+        stored = self.context.journal.facts.script_result
         if stored is not None:
-            verdict = self._load_verdict(stored)
-        elif not self.context.journal.facts.get("script_begun"):
+            verdict = self._load_result(stored)
+        elif not self.context.journal.facts.script_begun:
             outcome = Outcome.CANCELLED if self.context.cancelled else Outcome.AGENT_ERROR
             verdict = RunResult(outcome, CUT_SHORT)
         else:
             verdict = self.resume_script() or RunResult(Outcome.UNKNOWN, SCRIPT_LOST)
-            self._save_verdict(verdict)
+            self._save_result(verdict)
         return self._after(verdict)
 
     def report(self, verdict: RunResult) -> PatchReport:
@@ -95,21 +96,21 @@ class Workflow:
             notes,
             steps=context.journal.steps,
             probes=context.probes[:256],
-            boot_services=facts.get("boot_services", [])[:MAX_PATHS],
+            boot_services=facts.boot_services[:MAX_PATHS],
             service_changes=comparison.changes(context),
             watch=result.watch(context),
-            evidence=result.evidence(context),
-            suspects=result.suspects(context),
-            applications=listing.recorded(context),
+            evidence=facts.evidence,
+            suspects=facts.suspects,
+            applications=facts.applications,
             images=update.results(context),
             outside_data=update.outside_data(context),
             hooks=context.hooks,
             protection=protection.get_protection(context),
-            rolled_back=facts.get("rolled_back"),
-            discarded_seconds=facts.get("discarded_seconds") if facts.get("rolled_back") else None,
-            found=facts.get("found", ""),
+            rolled_back=facts.rolled_back,
+            discarded_seconds=facts.discarded_seconds if facts.rolled_back else None,
+            found=facts.state_before,
             left_in=guest_state.left_in(context),
-            strays=facts.get("strays", []),
+            strays=facts.strays,
             notes=[text[:4096] for text in [*notes.notes, *context.notes][:256]],
         )
 
@@ -123,12 +124,12 @@ class Workflow:
         """Run the steps before the script. Raises StepFailed."""
         context = self.context
         context.step("preflight", lambda: preflight.check(context))
-        if context.journal.facts.get("found") != "stopped":
+        if not context.journal.facts.was_stopped:
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
             self._pull()
         self._step("protect", lambda: protection.protect(context))
-        if context.journal.facts.get("found") == "stopped":
+        if context.journal.facts.was_stopped:
             self._step("start", lambda: guest_state.start(context))
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
@@ -174,7 +175,7 @@ class Workflow:
         def work() -> str:
             verdict = self.run_script(lambda: self.context.journal.note(script_begun=True))
             verdicts.append(verdict)
-            self._save_verdict(verdict)
+            self._save_result(verdict)
             if verdict.outcome not in GOOD:
                 raise StepFailed(verdict.outcome, verdict.reason)
             return verdict.reason
@@ -187,27 +188,46 @@ class Workflow:
                 raise
         return verdicts[0]
 
-    def _save_verdict(self, verdict: RunResult) -> None:
-        values: dict[str, Any] = {"outcome": verdict.outcome.value, "reason": verdict.reason[:4096]}
-        if verdict.done is not None:
-            values |= {name: getattr(verdict.done, name) for name in _RESULT_FIELDS}
-        # The call that was to start the script may have refused it.
-        not_run = verdict.done is None and verdict.outcome is not Outcome.UNKNOWN
-        self.context.journal.note(verdict=values, **({"script_begun": False} if not_run else {}))
+    def _save_result(self, verdict: RunResult) -> None:
+        done = verdict.done
+        stored = ScriptResult(outcome=verdict.outcome, reason=verdict.reason[:4096])
+        if done is not None:
+            stored = ScriptResult(
+                outcome=stored.outcome,
+                reason=stored.reason,
+                exit_code=done.exit_code,
+                timed_out=done.timed_out,
+                stopped=done.stopped,
+                stdout_truncated=done.stdout_truncated,
+                stderr_truncated=done.stderr_truncated,
+                seconds=done.seconds,
+            )
+        if done is None and verdict.outcome is not Outcome.UNKNOWN:  # the call that was to start it has refused
+            self.context.journal.note(script_result=stored, script_begun=False)
+        else:
+            self.context.journal.note(script_result=stored)
 
-    def _load_verdict(self, values: dict[str, Any]) -> RunResult:
-        """Return a recorded verdict with the end of the script's output."""
-        if "exit_code" not in values:
-            return RunResult(Outcome(values["outcome"]), values["reason"])
-        tails = [_tail(self.context.directory / name) for name in ("stdout", "stderr")]
+    def _load_result(self, stored: ScriptResult) -> RunResult:
+        """Return the recorded result of the script with the end of its output."""
+        if stored.exit_code is UNSET:
+            return RunResult(stored.outcome, stored.reason)
         done = ProcessResult(
-            argv=(), stdout=tails[0], stderr=tails[1], **{name: values[name] for name in _RESULT_FIELDS}
+            argv=(),
+            exit_code=stored.exit_code,
+            stdout=_tail(self.context.directory / "stdout"),
+            stderr=_tail(self.context.directory / "stderr"),
+            timed_out=stored.timed_out,
+            stopped=stored.stopped,
+            stdout_truncated=stored.stdout_truncated,
+            stderr_truncated=stored.stderr_truncated,
+            seconds=stored.seconds,
         )
-        return RunResult(Outcome(values["outcome"]), values["reason"], done)
+        return RunResult(stored.outcome, stored.reason, done)
 
     def _after(self, verdict: RunResult) -> RunResult:
         """Run the steps after the script, whatever its outcome, and return the final verdict."""
-        context, started = self.context, bool(self.context.journal.facts.get("script_begun"))
+        context = self.context
+        started = context.journal.facts.script_begun
         if started and verdict.outcome in CHANGED:
             update.recreate(context)
         if verdict.outcome is Outcome.NOTHING_TO_DO and context.journal.begun(update.RECREATE):
@@ -216,7 +236,7 @@ class Workflow:
         if started and not context.job.dry_run and self._is_reachable(verdict):
             verdict = self._verify(verdict)
         update.tidy(context)
-        if context.journal.facts.get("ready"):
+        if context.journal.facts.ready:
             for number in hook.pending(context, lambda h: h.stage == "post" and h.on_failure == "always"):
                 context.attempt(hook.step_name(number), partial(hook.run, context, number))
         if started:
@@ -237,7 +257,7 @@ class Workflow:
 
     def _verify(self, verdict: RunResult) -> RunResult:
         """Run the post hooks, the bake time and the probes, and roll the target back if they fail."""
-        is_watched = "baseline" in self.context.journal.facts
+        is_watched = self.context.journal.facts.baseline is not None
         if is_watched:
             self._tell_the_watch(verdict)
         failure = self._earlier_failure() or (None if is_watched else _failed_restart(verdict))
@@ -257,14 +277,13 @@ class Workflow:
 
     def _tell_the_watch(self, verdict: RunResult) -> None:
         """Record the packages that were changed, and whether a reboot will follow."""
-        context, stdout = self.context, verdict.done.stdout if verdict.done else b""
-        rule, may_reboot = (
-            context.plan.reboot,
-            verdict.outcome in GOOD and context.journal.facts.get("found") != "stopped",
-        )
+        context = self.context
+        stdout = verdict.done.stdout if verdict.done else b""
+        rule = context.plan.reboot
+        may_reboot = verdict.outcome in GOOD and not context.journal.facts.was_stopped
         reboots = may_reboot and (rule == "always" or (rule == "if-required" and note.read(stdout).reboot_required))
         changed = {package.name: package.version for package in packages_or_none(stdout) or ()}
-        context.remember(changed=changed, reboot_follows=bool(reboots))
+        context.remember(changed_packages=changed, reboot_follows=bool(reboots))
 
     def _recovered(self, verdict: RunResult) -> RunResult:
         """Return a success for a script that was partial only by services which the watch has seen come back."""
@@ -276,12 +295,13 @@ class Workflow:
             or watch.result != "healthy"
         ):
             return verdict
-        return replace(verdict, outcome=Outcome.OK, reason=describe(len(self.context.journal.facts["changed"]), notes))
+        changed = self.context.journal.facts.changed_packages
+        return replace(verdict, outcome=Outcome.OK, reason=describe(len(changed), notes))
 
     def _earlier_failure(self) -> RunResult | None:
         """Return why an earlier supervisor began a rollback; the probes may pass again by now."""
-        values = self.context.journal.facts.get("found_ill")
-        return RunResult(Outcome(values["outcome"]), values["reason"]) if values else None
+        cause = self.context.journal.facts.rollback_cause
+        return RunResult(cause.outcome, cause.reason) if cause else None
 
     def _post_hooks(self, verdict: RunResult) -> RunResult | None:
         """Run the post hooks if the script changed packages; return the failure of a hook that must succeed."""
@@ -322,8 +342,8 @@ class Workflow:
         def run_probes() -> str:
             results = probe.run_until_healthy(context, "after")
             unhealthy.extend(f"{item.name}: {item.reason}" for item in probe.newly_unhealthy(context, results))
-            ill = context.journal.facts.get("ill") or []
-            still = [item.name for item in results if not item.healthy and item.name in ill]
+            unhealthy_before = context.journal.facts.unhealthy_before
+            still = [item.name for item in results if not item.healthy and item.name in unhealthy_before]
             if unhealthy:
                 raise StepFailed(Outcome.UNHEALTHY, f"Not healthy after the change: {'; '.join(unhealthy)}"[:2000])
             if still:
@@ -345,12 +365,12 @@ class Workflow:
 
     def _roll_back(self, verdict: RunResult, failure: RunResult) -> RunResult:
         context, changed = self.context, f"{failure.reason} The script: {_without_restarts(verdict)}"
-        context.journal.note(found_ill={"outcome": failure.outcome.value, "reason": failure.reason})
+        context.journal.note(rollback_cause=Failure(failure.outcome, failure.reason))
         earlier = context.journal.ended("rollback")
         if earlier is None or earlier.outcome not in ("ok", "failed"):
             context.attempt("rollback", lambda: rollback.roll_back(context))
         back = context.journal.ended("rollback")
-        context.journal.note(rolled_back=bool(context.journal.facts.get("rolled_back")))
+        context.journal.note(rolled_back=bool(context.journal.facts.rolled_back))
         how = back.reason if back else "The result of the rollback could not be recorded."
         good = back is not None and back.outcome == "ok"
         outcome = Outcome.ROLLED_BACK if good else Outcome.ROLLBACK_FAILED
@@ -360,7 +380,7 @@ class Workflow:
         """Remove snapshots that are not needed any more; after a failure all are kept."""
         context = self.context
         needless = not started or verdict.outcome in UNCHANGED
-        snapshot_name = context.journal.facts.get("snapshot")
+        snapshot_name = context.journal.facts.snapshot
         watch = result.watch(context)
         is_well = verdict.outcome in GOOD and (watch is None or watch.result == "healthy")
         if (needless and snapshot_name) or (is_well and context.plan.protect.endswith("snapshot")):
@@ -369,7 +389,7 @@ class Workflow:
     def _reason(self, verdict: RunResult, *, restored: bool) -> str:
         """Add to a reason what is different about the target now, such as a guest that still runs."""
         words, kept = [verdict.reason], protection.get_protection(self.context)
-        if not self.context.journal.facts.get("rolled_back"):
+        if not self.context.journal.facts.rolled_back:
             words.append(update.summary(self.context))
         if verdict.outcome not in (Outcome.UNHEALTHY, Outcome.ROLLBACK_FAILED):  # these name what is lost
             words.append(comparison.losses(self.context))
@@ -377,29 +397,29 @@ class Workflow:
             words.append(f"Whether it is healthy is unknown. {watch.reason}")
         if verdict.outcome is Outcome.CANCELLED:
             words += self._left_by_cancel()
-            if restored and self.context.journal.facts.get("started"):
+            if restored and self.context.journal.facts.started_guest:
                 words.append("The guest is stopped again, as before.")
         if not restored:
             step = self.context.journal.ended("restore")
             words.append(step.reason if step else "The guest may still be running, though it was stopped before.")
         if verdict.outcome not in GOOD and kept and kept.kind == "snapshot" and kept.kept:
             words.append(f"Snapshot {kept.name} is kept.")
-        if self.context.journal.facts.get("script_begun"):
-            words.append(self.context.journal.facts.get("protection_remark", ""))
+        if self.context.journal.facts.script_begun:
+            words.append(self.context.journal.facts.protection_remark)
         return " ".join(filter(None, words))
 
     def _left_by_cancel(self) -> list[str]:
         """Describe what a cancelled order has changed."""
         facts = self.context.journal.facts
-        if not facts.get("script_begun"):
+        if not facts.script_begun:
             names = [hook.step_name(number) for number in range(len(self.context.plan.hooks))]
             ran = any(self.context.journal.begun(name) for name in names)
             return ["A hook was started; no package was changed." if ran else "Nothing was changed."]
-        cut_short = (facts.get("verdict") or {}).get("outcome") == Outcome.CANCELLED
+        cut_short = facts.script_outcome is Outcome.CANCELLED
         return [INTERRUPTED] if cut_short and not self.context.job.dry_run else []
 
     def _reason_of(self, error: StepFailed) -> str:
-        if error.says_unchanged or self.context.journal.facts.get("script_begun"):
+        if error.says_unchanged or self.context.journal.facts.script_begun:
             return error.problem.reason
         return f"{error.problem.reason} The script was not started."
 

@@ -53,9 +53,10 @@ class RehearsalSteps:
         if context.plan.release_upgrade is None:  # an upgrade has downloaded by now, and installs only from there
             context.check_cancelled()
             context.step(DOWNLOAD, self._download)
-            if not context.journal.facts["downloaded"]:
+            downloaded = context.journal.facts.downloaded
+            if not downloaded:
                 return
-            arguments = script.limited(arguments, context.journal.facts["downloaded"])
+            arguments = script.limited(arguments, downloaded)
         with ExitStack() as turn:
             try:
                 self._try(pve, [*arguments, "--no-refresh"], turn)
@@ -81,18 +82,18 @@ class RehearsalSteps:
         argv = self.context.job.argv
         if self.context.plan.release_upgrade is not None:
             return argv
-        return script.limited(argv, self.context.journal.facts.get("rehearsed", {}))
+        return script.limited(argv, self.context.journal.facts.rehearsed)
 
     def complete(self, verdict: RunResult, report: PatchReport) -> tuple[RunResult, PatchReport]:
         """Add the rehearsal to the result of its job."""
         facts = self.context.journal.facts
         found = Rehearsal(
-            result=facts.get("rehearsal", "none"),
-            reason=facts.get("broken", ""),
-            vmid=facts.get("clone", 0),
-            versions=[f"{name}={version}" for name, version in facts.get("rehearsed", {}).items()][:MAX_VERSIONS],
-            unproven=facts.get("unproven", []),
-            left=facts.get("clone_left", "")[:4096],
+            result=facts.rehearsal,
+            reason=facts.clone_failure,
+            vmid=facts.clone,
+            versions=[f"{name}={version}" for name, version in facts.rehearsed.items()][:MAX_VERSIONS],
+            unproven=facts.unproven,
+            left=facts.clone_left[:4096],
         )
         words = [verdict.reason, found.summary() if found.result == "passed" else "", found.left]
         return replace(verdict, reason=" ".join(filter(None, words))), replace(report, rehearsal=found)
@@ -149,7 +150,7 @@ class RehearsalSteps:
         trials: list[Trial] = []
 
         def boot() -> str:
-            vmid = context.journal.facts["clone"]
+            vmid = context.journal.facts.clone
             trials.append(Trial(context, replace(pve, vmid=vmid), self.reach(vmid)))
             return trials[0].boot()
 

@@ -4,7 +4,7 @@ The clone is compared with itself, not with its original: without a network some
 """
 
 from collections.abc import Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 
 import msgspec
 
@@ -81,15 +81,15 @@ class Trial:
         """Run the script on the clone, and record the versions that it has installed. Raises StepFailed."""
         done = step_script.run(self._context, self._clone.target, CLONE_SCRIPT, arguments)
         changed = script.versions(done)
-        self._clone.remember(changed=changed)
+        self._clone.remember(changed_packages=changed)
         self._context.journal.note(rehearsed=changed)
         if done.outcome in _BROKEN:
-            self._context.remember(evidence=[asdict(_output_of(done))])
+            self._context.remember(evidence=[_output_of(done)])
             raise self._broken(f"The installation failed, perhaps for lack of a network. {done.reason}")
         if done.outcome is Outcome.CANCELLED:
             raise StepFailed(done.outcome, "The order was cancelled.")
         # A hook of apt that needs the network makes a complete installation partial.
-        is_complete = done.outcome is Outcome.PARTIAL and changed == self._context.journal.facts.get("downloaded")
+        is_complete = done.outcome is Outcome.PARTIAL and changed == self._context.journal.facts.downloaded
         if done.outcome is not Outcome.OK and not is_complete:
             raise admission.refusal(f"Its clone did not install all that was downloaded. {done.reason}")
         return f"{counted(len(changed), 'package')} installed."
@@ -112,7 +112,7 @@ class Trial:
         if watch and watch.result in ("broken", "degraded"):
             reasons.insert(0, watch.reason)
         if reasons:
-            self._context.remember(**{key: clone.journal.facts.get(key, []) for key in ("evidence", "suspects")})
+            self._context.remember(evidence=clone.journal.facts.evidence, suspects=clone.journal.facts.suspects)
             raise self._broken(" ".join(reasons))
         if watch is None or watch.result != "healthy":
             raise admission.refusal("Whether its clone is healthy is unknown.", watch.reason if watch else "")
@@ -120,13 +120,13 @@ class Trial:
         return "The clone is as healthy as before."
 
     def _broken(self, reason: str) -> StepFailed:
-        self._context.remember(rehearsal="broken", broken=reason[:3000])
+        self._context.remember(rehearsal="broken", clone_failure=reason[:3000])
         text = f"The change broke a clone, so the guest is left as it was. {reason[:3000]}"
         return StepFailed(Outcome.REHEARSAL_FAILED, text, says_unchanged=True)
 
     def _not_tried(self, look: Look) -> list[str]:
         plan = self._context.plan
-        failing = [name for name in self._clone.journal.facts["ill"] if name != probe.SERVICES]
+        failing = [name for name in self._clone.journal.facts.unhealthy_before if name != probe.SERVICES]
         others = [probe.display_name(one) for one in plan.probes if not _is_own(one)]
         return [
             *(["sites that other machines serve"] if "remote" in look.web else []),
@@ -154,7 +154,7 @@ def _apart(context: JobContext, name: str, pve: PveGuest | None, target: Target,
 
 
 def _look(context: JobContext) -> Look | None:
-    values = context.journal.facts.get("baseline")
+    values = context.journal.facts.baseline
     return msgspec.convert(values, Baseline).before if values else None
 
 

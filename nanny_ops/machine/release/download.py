@@ -3,8 +3,6 @@
 They change nothing in the guest but :data:`PLACE`, so a rollback does not discard what it wrote during the download.
 """
 
-from dataclasses import asdict
-
 from nanny_ops.machine.procedure import step_script
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -52,7 +50,7 @@ def remove(context: JobContext) -> str:
 
 def _admit(context: JobContext, found: ReadinessReport, upgrade: ReleaseUpgrade) -> str:
     """Record the readiness, and raise StepFailed unless it allows the upgrade."""
-    context.journal.note(readiness=asdict(found))
+    context.journal.note(readiness=found)
     if found.distribution == "debian" and found.release == upgrade.to:
         return f"It has Debian {upgrade.to}."
     if not found.upgradable or found.next_release != upgrade.to:

@@ -30,14 +30,14 @@ def record(context: JobContext) -> None:
 
 def with_new_kernel(context: JobContext, installed: InstalledReport) -> InstalledReport:
     """Return the script's inventory with the kernel that runs since the reboot."""
-    found = context.journal.facts.get("leftovers", {})
+    found = context.journal.facts.leftovers
     kernel, build = found.get("kernel", [installed.kernel]), found.get("build", [installed.kernel_build])
     return replace(installed, kernel=kernel[0], kernel_build=build[0])
 
 
 def to_do(context: JobContext, readiness: ReadinessReport, conffiles: Sequence[str]) -> list[Check]:
     """Return the tasks: those that the readiness check has foreseen, and those that the upgrade has left."""
-    found = context.journal.facts.get("leftovers", {})
+    found = context.journal.facts.leftovers
     own = _tasks(conffiles, found.get("unneeded", []), found.get("obsolete", []))
     return [*(check for check in readiness.checks if check.after), *own][-MAX_CHECKS:]
 

@@ -5,9 +5,9 @@ The node reaches a guest without its network, so one whose interface has a new n
 
 import ipaddress
 import re
-from dataclasses import asdict, dataclass
 
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
+from nanny_ops.machine.procedure.job_facts import NetworkItem
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.target_query import Query, run_queries
 from nanny_ops.protocol.logic.package_list import plain
@@ -26,55 +26,42 @@ for key in ipv4/ip_forward ipv6/conf/all/forwarding; do echo "forwarding $key $(
 """
 #: Interfaces of container engines, which come and go with their containers.
 _NESTED = re.compile(r"(docker|podman|virbr|lxcbr|lxdbr|cni|flannel|cali|veth).*|br-[0-9a-f]{12}")
+_DEFAULT_ROUTE = NetworkItem("route", "default (IPv4)")
 
 
-@dataclass(frozen=True)
-class Item:
-    """An ``address``, a ``route`` or ``forwarding``; a dynamic address is named by its network, as it may change."""
-
-    kind: str
-    name: str
-
-    @property
-    def is_ipv4(self) -> bool:
-        """Return whether it belongs to IPv4."""
-        return ":" not in self.name and "IPv6" not in self.name
-
-
-_DEFAULT_ROUTE = Item("route", "default (IPv4)")
-
-
-def parse(text: str) -> list[Item]:
+def parse(text: str) -> list[NetworkItem]:
     """Return the items in the output of the query, whichever interface has them."""
     items = [item for line in text.splitlines() if (item := _item(line.split()))]
     return list(dict.fromkeys(items))
 
 
-def _item(words: list[str]) -> Item | None:
+def _item(words: list[str]) -> NetworkItem | None:
     match words:
         case [_, device, "inet" | "inet6", address, *flags] if not _NESTED.fullmatch(device):
             return None if {"temporary", "deprecated"} & set(flags) else _address(address, "dynamic" in flags)
         case ["route4" | "route6" as family, "default", *_]:
-            return Item("route", f"default (IPv{family[-1]})")
+            return NetworkItem("route", f"default (IPv{family[-1]})")
         case ["route4" | "route6", destination, *rest] if "via" in rest and not any(map(_NESTED.fullmatch, rest)):
-            return Item("route", plain(destination)[:64])
+            return NetworkItem("route", plain(destination)[:64])
         case ["forwarding", key, "1"]:
-            return Item("forwarding", "IPv6" if key.startswith("ipv6") else "IPv4")
+            return NetworkItem("forwarding", "IPv6" if key.startswith("ipv6") else "IPv4")
     return None
 
 
-def _address(text: str, is_dynamic: bool) -> Item | None:
+def _address(text: str, is_dynamic: bool) -> NetworkItem | None:
     try:
         address = ipaddress.ip_interface(text)
     except ValueError:
         return None
     if not is_dynamic:
-        return Item("address", str(address))
+        return NetworkItem("address", str(address))
     # A provider may change the prefix of IPv6 at any time.
-    return Item("address", f"in {address.network}" if address.version == 4 else "from IPv6 autoconfiguration or DHCP")
+    return NetworkItem(
+        "address", f"in {address.network}" if address.version == 4 else "from IPv6 autoconfiguration or DHCP"
+    )
 
 
-def is_cut_off(before: list[Item], now: list[Item]) -> bool:
+def is_cut_off(before: list[NetworkItem], now: list[NetworkItem]) -> bool:
     """Return whether a guest has lost its default route or all its addresses; IPv6 counts only without IPv4."""
     addresses = [item for item in before if item.kind == "address"]
     addresses = [item for item in addresses if item.is_ipv4] or addresses
@@ -88,22 +75,23 @@ def record(context: JobContext) -> None:
     items = _read(context)
     if items is not None:
         first = sorted(items, key=lambda item: item.kind == "route" and item != _DEFAULT_ROUTE)[:MAX_ITEMS]
-        context.journal.note(network=[asdict(item) for item in first])
+        context.journal.note(network=first)
 
 
 def compare(context: JobContext) -> str:
     """Wait for what is missing, and record what stays so. Raises Skip, and StepFailed if the guest is cut off."""
-    if "network" not in context.journal.facts:
+    before = context.journal.facts.network
+    if before is None:
         context.notes.append("Addresses and routes were not compared: 'ip' did not list them before the upgrade.")
         raise Skip("The addresses before the upgrade are unknown.")
-    before, until = [Item(**values) for values in context.journal.facts["network"]], context.pace.tick() + PATIENCE
-    context.remember(network_lost=[asdict(_UNREADABLE)])  # stays if the guest cannot be asked
+    until = context.pace.tick() + PATIENCE
+    context.remember(network_lost=[_UNREADABLE])  # stays if the guest cannot be asked
     while (now := _read(context)) is None or not set(before) <= set(now):
         if context.pace.tick() >= until:
             break
         context.wait(PAUSE)
     lost = [_loss(item) for item in before if item not in now] if now is not None else [_UNREADABLE]
-    context.remember(network_lost=[asdict(change) for change in lost])
+    context.remember(network_lost=lost)
     reason = f"After the reboot, {'; '.join(change.text for change in lost[:5])}."
     if now is not None and is_cut_off(before, now):
         raise StepFailed(Outcome.UNHEALTHY, reason)
@@ -112,17 +100,17 @@ def compare(context: JobContext) -> str:
 
 def losses(context: JobContext) -> list[ServiceChange]:
     """Return what :func:`compare` has found missing."""
-    return [ServiceChange(**values) for values in context.journal.facts.get("network_lost", [])]
+    return context.journal.facts.network_lost
 
 
 _UNREADABLE = ServiceChange(kind="address", name="all", how="unknown", lost=True, text="the addresses cannot be read")
 
 
-def _loss(item: Item) -> ServiceChange:
+def _loss(item: NetworkItem) -> ServiceChange:
     text = f"{item.name} forwarding is off" if item.kind == "forwarding" else f"the {item.kind} {item.name} is gone"
     return ServiceChange(kind=item.kind, name=item.name, how="gone", lost=True, text=text)
 
 
-def _read(context: JobContext) -> list[Item] | None:
+def _read(context: JobContext) -> list[NetworkItem] | None:
     (answer,) = run_queries(context.target, [Query(argv=["sh", "-c", _QUERY], seconds=20, max_output=200_000)])
     return parse(answer.output) if answer.code == 0 else None

@@ -31,7 +31,7 @@ def reboot(context: JobContext) -> str:
     """
     if context.pve is None:
         raise StepFailed(Outcome.NOT_REBOOTED, f"Proxmox VE cannot be reached: {context.no_pve}")
-    if not context.journal.facts.get("rebooted"):
+    if not context.journal.facts.rebooted:
         try:
             _restart(context, context.pve)
         except ProxmoxError as error:
@@ -47,7 +47,7 @@ def _restart(context: JobContext, pve: PveGuest) -> None:
     guest, folder = pve.find(), pending_start.folder_of(context.directory.parent)
 
     def note() -> None:
-        if context.journal.facts.get("found") != "stopped":
+        if not context.journal.facts.was_stopped:
             since = time.time() + SHUTDOWN  # a stop within this time is ours
             pending = PendingStart(vmid=pve.vmid, kind=context.job.guest, order_id=context.job.job_id, since=since)
             pending_start.add(folder, pending)

@@ -4,8 +4,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-import msgspec
-
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -14,7 +12,6 @@ from nanny_ops.machine.release import download, leftovers, network, reboot
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport
-from nanny_ops.protocol.readiness import ReadinessReport
 from nanny_ops.protocol.release_upgrade import ReleaseReport, ReleaseUpgrade
 
 #: How the script ends before its first change.
@@ -52,7 +49,7 @@ class Upgrade(Workflow):
             return final
         leftovers.record(context)
         reason = f"Upgraded to Debian {self._upgrade.to}: {final.reason}"
-        if not context.journal.facts.get("rebooted"):
+        if not context.journal.facts.rebooted:
             attempt = context.journal.ended(reboot.STEP)
             reason = (
                 f"{reason} It was not rebooted, so whether it boots is unknown. {attempt.reason if attempt else ''}"
@@ -69,13 +66,13 @@ class Upgrade(Workflow):
     def report(self, verdict: RunResult) -> PatchReport:
         """Return the report of a patch, as the reboot or the rollback has left the guest, and with what is to do."""
         context, facts, report = self.context, self.context.journal.facts, super().report(verdict)
-        readiness = msgspec.convert(facts["readiness"], ReadinessReport) if "readiness" in facts else None
-        is_upgraded = not report.rolled_back and (facts.get("verdict") or {}).get("outcome") == Outcome.OK
+        readiness = facts.readiness
+        is_upgraded = not report.rolled_back and facts.script_outcome is Outcome.OK
         details = ReleaseReport(
             old=readiness.release if readiness else "",
             new=self._upgrade.to,
             readiness=readiness,
-            overridden=facts.get("overridden", []),
+            overridden=facts.overridden,
             to_do=leftovers.to_do(context, readiness, report.conffiles) if readiness and is_upgraded else [],
         )
         if report.rolled_back:
@@ -84,7 +81,7 @@ class Upgrade(Workflow):
             report = replace(report, service_changes=[*lost, *(report.service_changes or ())][:MAX_STEPS])
         if is_upgraded:
             installed = report.installed and leftovers.with_new_kernel(context, report.installed)
-            report = replace(report, installed=installed, reboot_required=not facts.get("rebooted"))
+            report = replace(report, installed=installed, reboot_required=not facts.rebooted)
         return replace(report, release_upgrade=details)
 
 

@@ -1,6 +1,7 @@
 """Every way a run can end has a name, on the host and in a container."""
 
 import hashlib
+import json
 import os
 import shutil
 import threading
@@ -152,7 +153,31 @@ def test_truncated_script_transfer_counts_as_not_started(tmp_path, pct, way):
     result = supervise(tmp_path, pct, f"echo '{LIST}'", vmid=101, **way)
     assert (result.outcome, result.exit_code) == ("checksum_mismatch", None)
     if "plan" in way:  # else its snapshot would be kept, and its probes run
-        assert Journal(tmp_path / "jobs" / f"sup-{tmp_path.name}", datetime.now).facts["script_begun"] is False
+        assert Journal(tmp_path / "jobs" / f"sup-{tmp_path.name}", datetime.now).facts.script_begun is False
+
+
+def resume_from(tmp_path, pct, facts: dict[str, object]):
+    """Return the result of a job whose journal has these facts; its script would create the file ``ran``."""
+    order = make(tmp_path, f"touch {tmp_path}/ran", plan=Plan())
+    jobs.start(tmp_path / "jobs", order, launch=lambda *_: None)
+    directory = tmp_path / "jobs" / order.job_id
+    line = {"event": "fact", "facts": {"seal": job_store.seal(order), **facts}}
+    (directory / "journal.ndjson").write_text(json.dumps(line) + "\n")
+    Supervisor(directory, pct.environ, job_store.seal(order)).supervise()
+    return jobs.get_state(tmp_path / "jobs", order.job_id).result
+
+
+def test_a_job_does_not_go_on_if_it_cannot_read_whether_its_script_began(tmp_path, pct):
+    result = resume_from(tmp_path, pct, {"script_begun": "yes"})
+    assert result.outcome == "unknown"
+    assert "cannot be read: script_begun." in result.reason
+    assert not (tmp_path / "ran").exists()
+
+
+def test_a_job_goes_on_without_a_fact_that_is_only_reported_and_says_so(tmp_path, pct):
+    result = resume_from(tmp_path, pct, {"script_begun": True, "verdict": {"outcome": "ok", "reason": ""}, "strays": 1})
+    assert result.outcome == "ok"
+    assert result.report.notes == ["The report lacks what could not be read in the job's journal: strays."]
 
 
 def test_a_script_whose_supervisor_was_killed_while_copying_it_is_known_not_to_have_run(tmp_path, pct):

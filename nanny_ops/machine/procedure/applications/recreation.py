@@ -15,6 +15,7 @@ from nanny_ops.machine.launch.integrity import sealed
 from nanny_ops.machine.procedure.applications import docker
 from nanny_ops.machine.procedure.applications.discovery import Found
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.system.shebang import parse as parse_shebang
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import Call
@@ -62,19 +63,7 @@ class Ties:
         return _reach(_reach(self.running.intersection(changed), followers), self.needs)
 
 
-@dataclass(frozen=True, kw_only=True)
-class Work:
-    """The recreation of one project, as the journal keeps it."""
-
-    project: str
-    argv: list[str]
-    updates: list[ImageUpdate]
-    #: The ID of each other image that Compose will look at.
-    pins: dict[str, str]
-    has_outside_data: bool
-
-
-def work_for(found: Found, project: Project, ties: Ties, updates: Sequence[ImageUpdate]) -> Work | None:
+def work_for(found: Found, project: Project, ties: Ties, updates: Sequence[ImageUpdate]) -> ProjectWork | None:
     """Return the work for the new images of a project; None if no running service has one."""
     present = {item.name: item for item in project.services}
     named = sorted(ties.named([item.service for item in updates]) & present.keys())
@@ -83,11 +72,13 @@ def work_for(found: Found, project: Project, ties: Ties, updates: Sequence[Image
     others = (present[name] for name in named if present[name].why != "pinned")
     pins = {item.image: item.image_id for item in others if item.image not in moved}
     argv = [*found.compose[project.name], *_UP, *named]
-    work = Work(project=project.name, argv=argv, updates=updates, pins=pins, has_outside_data=bool(project.outside))
+    work = ProjectWork(
+        project=project.name, argv=argv, updates=updates, pins=pins, has_outside_data=bool(project.outside)
+    )
     return work if updates else None
 
 
-def run(context: JobContext, works: Sequence[Work], *, was_begun: bool) -> RunResult:
+def run(context: JobContext, works: Sequence[ProjectWork], *, was_begun: bool) -> RunResult:
     """Run the script, or follow the one that an earlier supervisor began; if that is gone, ``up`` repairs its work."""
     script, path = _script(works).encode(), context.directory / NAME
     path.write_bytes(script)
@@ -119,7 +110,7 @@ def projects_done(context: JobContext) -> int:
     return len({line for line in lines if line.startswith(b"done ")})
 
 
-def _script(works: Sequence[Work]) -> str:
+def _script(works: Sequence[ProjectWork]) -> str:
     lines = [
         Path(__file__).with_suffix(".sh").read_text("ascii"),
         f'docker() {{ {shlex.join(docker.command())} "$@"; }}',

@@ -1,15 +1,14 @@
 """The steps of a patch that updates images: the pull before the snapshot, and the recreation after the script."""
 
-from dataclasses import asdict, dataclass, field, replace
-
-import msgspec
+from dataclasses import dataclass, field, replace
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import discovery, pull, recreation, removal
 from nanny_ops.machine.procedure.applications.discovery import Found
 from nanny_ops.machine.procedure.applications.pull import Details, Pulled
-from nanny_ops.machine.procedure.applications.recreation import Ties, Work
+from nanny_ops.machine.procedure.applications.recreation import Ties
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
+from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.protocol.application import MAX_SERVICES, ImagePlan, ImageUpdate, Project, Service
 from nanny_ops.protocol.image_name import DIGEST
@@ -29,7 +28,7 @@ def is_wanted(context: JobContext) -> bool:
 
 def pull_images(context: JobContext) -> str:
     """Pull what is to be updated, and record the work; no container or tag changes. Raises StepFailed, Skip."""
-    if context.job.images is None or context.journal.facts.get("has_docker") is False:
+    if context.job.images is None or context.journal.facts.has_docker is False:
         raise Skip("No Docker engine runs.")
     removed = removal.remove_replaced(context.target, context.job.images.remove)
     found = discovery.discover(context.target)
@@ -38,7 +37,7 @@ def pull_images(context: JobContext) -> str:
         raise Skip(problem)
     puller = _Puller(context, context.job.images, found, context.pace.tick() + context.job.timeout_seconds)
     works = [work for project in found.applications.projects if (work := puller.prepare(project))]
-    context.journal.note(image_work=[*map(asdict, works)], images_left=[*map(asdict, puller.left)])
+    context.journal.note(image_work=works, images_left=puller.left)
     count = len({item.image for work in works for item in work.updates})
     gone = f" {counted(len(removed), 'replaced image was', 'replaced images were')} removed." if removed else ""
     return f"{counted(count, 'new image')}.{gone}"
@@ -46,14 +45,15 @@ def pull_images(context: JobContext) -> str:
 
 def recreate(context: JobContext) -> None:
     """Give the containers their new images, unless that step has ended already; :func:`failure` tells how it went."""
-    works, was_begun = _works(context), context.journal.begun(RECREATE)
+    works = context.journal.facts.image_work
+    was_begun = context.journal.begun(RECREATE)
     if not works or context.journal.ended(RECREATE) is not None or (context.cancelled and not was_begun):
         return
 
     def work() -> str:
         result = recreation.run(context, works, was_begun=was_begun)
         done = len(works) if result.outcome in GOOD else min(recreation.projects_done(context), len(works) - 1)
-        context.remember(projects_done=done, changed_images=[asdict(item) for item in _updates(works[: done + 1])])
+        context.remember(projects_done=done, changed_images=_updates(works[: done + 1]))
         if done < len(works):
             outcome = Outcome.CANCELLED if result.outcome is Outcome.CANCELLED else Outcome.UNHEALTHY
             raise StepFailed(outcome, f"The project {works[done].project} could not be recreated. {result.reason}")
@@ -72,26 +72,31 @@ def failure(context: JobContext) -> tuple[Outcome, str] | None:
 
 def tidy(context: JobContext) -> None:
     """Remove the tags under which the new images have waited, and so those images that nothing runs."""
-    if tags := context.journal.facts.get("waiting_tags"):
+    if tags := context.journal.facts.waiting_tags:
         removal.untag(context.target, tags)
 
 
 def outside_data(context: JobContext) -> list[str]:
     """Return the projects whose new code may have changed data outside the snapshot."""
-    done = context.journal.facts.get("projects_done", MAX_SERVICES)
-    begun = _works(context)[: done + 1] if context.journal.begun(RECREATE) else []
+    if not context.journal.begun(RECREATE):
+        return []
+    facts = context.journal.facts
+    begun = facts.image_work
+    if facts.projects_done is not None:  # else any of them may have been reached
+        begun = begun[: facts.projects_done + 1]
     return [work.project for work in begun if work.has_outside_data]
 
 
 def results(context: JobContext) -> list[ImageUpdate]:
     """Return what has happened to the image of each service."""
-    works, done = _works(context), context.journal.facts.get("projects_done", 0)
+    works = context.journal.facts.image_work
+    done = context.journal.facts.projects_done or 0
     found = _updates(works[:done])
     if failed := failure(context):
         found += [replace(item, why="failed", reason=failed[1][:1024]) for item in _updates(works[done : done + 1])]
         done += 1
     found += [replace(item, why="not_reached", reason="") for item in _updates(works[done:])]
-    return [*found, *msgspec.convert(context.journal.facts.get("images_left", []), list[ImageUpdate])][:MAX_SERVICES]
+    return [*found, *context.journal.facts.images_left][:MAX_SERVICES]
 
 
 def summary(context: JobContext) -> str:
@@ -101,11 +106,7 @@ def summary(context: JobContext) -> str:
     return " ".join([f"New images: {_names(updated)}.", *warnings[:3]]) if updated else ""
 
 
-def _works(context: JobContext) -> list[Work]:
-    return msgspec.convert(context.journal.facts.get("image_work", []), list[Work])
-
-
-def _updates(works: list[Work]) -> list[ImageUpdate]:
+def _updates(works: list[ProjectWork]) -> list[ImageUpdate]:
     return [item for work in works for item in work.updates]
 
 
@@ -125,7 +126,7 @@ class _Puller:
     pulled: dict[tuple[str, str], Pulled] = field(default_factory=dict)
     old: dict[str, Details] = field(default_factory=dict)
 
-    def prepare(self, project: Project) -> Work | None:
+    def prepare(self, project: Project) -> ProjectWork | None:
         """Return the work for a project, and note the services that are left. Raises StepFailed."""
         ties = None if project.why or project.name not in self.found.compose else Ties.of(self.found, project)
         jobs = ties.jobs() if ties else set()
@@ -177,7 +178,7 @@ class _Puller:
             context.check_cancelled()
             if (seconds := min(PULL_SECONDS, round(self.until - context.pace.tick()))) < 1:
                 raise MachineError("The other pulls have used up the order's time.")
-            tags = {*context.journal.facts.get("waiting_tags", ()), pull.waiting_tag(service.image)}
+            tags = {*context.journal.facts.waiting_tags, pull.waiting_tag(service.image)}
             context.journal.note(waiting_tags=sorted(tags))
             old = self.old[service.image_id]
             self.pulled[key] = pull.pull(context.target, self.found, service, old, digest, seconds)

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict
 from typing import NamedTuple
 
 from nanny_ops.machine.procedure import target_query
@@ -40,7 +39,7 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
     said = in_order(said, failing)
     found = [one.evidence for one in said]
     found += [_evidence(name, "status", unit.status(), "") for name in failing if (unit := now.find(name))]
-    context.remember(evidence=[asdict(item) for item in found[:MAX_EVIDENCE]])
+    context.remember(evidence=found[:MAX_EVIDENCE])
     leads = trail(said, failing, neighbours)
     named = container_suspects.find(baseline, now, leads.units)
     if not (named and all(name.startswith(CONTAINER) for name in leads.units)):
@@ -48,7 +47,7 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
         is_inside = leads.clue is not None and leads.clue.subject.startswith(CONTAINER)
         others = suspects.find(context.target, baseline, leads._replace(clue=None) if is_inside else leads)
         named += [one for one in others if one.name not in {other.name for other in named}]
-    context.remember(suspects=[asdict(item) for item in named])
+    context.remember(suspects=named)
 
 
 def in_order(said: Sequence[Said], failing: Sequence[str]) -> list[Said]:

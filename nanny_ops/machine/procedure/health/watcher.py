@@ -11,13 +11,14 @@ from nanny_ops.diagnosis.page_flaws import USER_AGENT
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure import probe_checks, target_network, target_query
-from nanny_ops.machine.procedure.health import evidence, look, pages, shell
+from nanny_ops.machine.procedure.health import evidence, look, pages, result, shell
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.judgement import Judgement
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.network_probe import Checked, NetworkCheck, excerpt
 from nanny_ops.machine.procedure.probe_checks import Health
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -36,7 +37,7 @@ NO_BASELINE = "the services that ran before the patch are not known."
 class Watcher:
     """The probe ``services`` in the stage before, after or after_rollback; it does nothing for a plan without it."""
 
-    def __init__(self, context: JobContext, stage: str) -> None:
+    def __init__(self, context: JobContext, stage: Stage) -> None:
         """Find the state to compare with."""
         self._context, self._stage = context, stage
         self._store = BaselineStore(context.directory.parent.parent)
@@ -97,11 +98,11 @@ class Watcher:
         context, facts = self._context, self._context.journal.facts
         if context.plan.verifies:
             return self._store.read(context.job.vmid, context.plan.verifies)
-        if "baseline" in facts:
-            changed = {"packages": facts.get("changed", {}), "images": facts.get("changed_images", [])}
-            return msgspec.convert(facts["baseline"] | changed, Baseline)
+        if facts.baseline is not None:
+            baseline = msgspec.convert(facts.baseline, Baseline)
+            return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
         # A job that an earlier release began has only a profile, or the names of its services.
-        rows = facts.get("profile_before") or [f"service {name} running - -" for name in facts.get("serving") or ()]
+        rows = facts.profile_before or [f"service {name} running - -" for name in facts.services_before or ()]
         before = Look(profile_rows=[*rows, "end -"])
         return Baseline(order_id=context.job.job_id, before=before) if rows else None
 
@@ -115,17 +116,17 @@ class Watcher:
             Course(baseline.before, baseline.last, replaced_images=tuple(one.old_image_id for one in baseline.images)),
             context.pace.tick(),
             unsteady,
-            reboot_follows=self._stage == "after" and bool(context.journal.facts.get("reboot_follows")),
+            reboot_follows=self._stage == "after" and context.journal.facts.reboot_follows,
             is_rolled_back=self._stage != "after",
         )
 
     def _keep_baseline(self, before: Look) -> None:
         context = self._context
-        starts = "--restart-services" in context.job.argv or bool(context.journal.facts.get("image_work"))
+        starts = "--restart-services" in context.job.argv or bool(context.journal.facts.image_work)
         until = context.now().timestamp() + STARTS_FOR if starts else 0
         baseline = Baseline(order_id=context.job.job_id, before=before, starts_until=until)
-        facts = {"profile_before": before.profile_rows, "boot_services": list(before.served.boot_services)}
-        context.remember(baseline=asdict(baseline), **facts)
+        boot_services = list(before.served.boot_services)
+        context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
 
     def _with_pages(self, seen: Look, before: Look) -> Look:
         """Fetch the pages that the target had before the patch, as far as the same kind of server still has them."""
@@ -195,9 +196,15 @@ class Watcher:
         self.health = {"broken": (False, reason), "unknown": (None, reason)}.get(judgement.result, (True, ""))
         seconds, jobs = round(context.pace.tick() - judgement.began), judgement.jobs[:MAX_STEPS]
         watch = Watch(result=judgement.result, reason=reason, seconds=seconds, jobs=jobs)
-        changes = [change.record() | {"text": plain(change.text)[:4096]} for change in judgement.changes[:MAX_STEPS]]
-        facts = {"watch": asdict(watch), "changes": changes, "profile": last.profile_rows if last else []}
-        context.remember(**{f"{name}_{self._stage}": value for name, value in facts.items()})
+        changes = [
+            replace(result.to_record(change), text=plain(change.text)[:4096])
+            for change in judgement.changes[:MAX_STEPS]
+        ]
+        rows = last.profile_rows if last else []
+        if self._stage == "after":
+            context.remember(watch_after=watch, changes_after=changes, profile_after=rows)
+        else:
+            context.remember(watch_after_rollback=watch, changes_after_rollback=changes, profile_after_rollback=rows)
         if self._baseline is None or self._stage != "after":
             return
         if judgement.result != "healthy" and last is not None:

@@ -43,8 +43,10 @@ def test_a_reboot_that_was_begun_only_has_to_be_judged(tmp_path: Path) -> None:
     assert (state.phase, state.claim, old.exists()) == (JobPhase.LOST, "c", False)  # another supervisor takes it up
     order = job_store.read_order(jobs / "r-1")
     assert order == RebootJob(job_id="r-1", vmid=None, reason="x", timeout_seconds=300, claim="c")
-    assert journal.facts["seal"] == job_store.seal(order)
-    assert [journal.facts[name] for name in ("before", "began", "problem")] == ["boot-1", BEGUN, "No."]
+    assert journal.facts.seal == job_store.seal(order)
+    assert journal.facts.boot_marker == "boot-1"
+    assert journal.facts.began == BEGUN
+    assert journal.facts.reboot_problem == "No."
     assert (jobs / "r-1" / "started").read_text() != boot.identity()
 
 

@@ -43,7 +43,7 @@ def count_calls(play: Play) -> list[None]:
 def test_a_check_keeps_its_profile_without_a_call_and_compares_nothing(tmp_path: Path) -> None:
     play = play_of(tmp_path, printed(before=[BROKER, PUBLIC, "page http://localhost/ 200,a - -"]), dry_run=True)
     calls, workflow = count_calls(play), play.workflow()
-    verdict = workflow.run_plain()
+    verdict = workflow.run_plain(seal="", began="")
     assert (verdict.reason, workflow.report(verdict).service_changes, calls) == ("1 package.", None, [])
     assert kept(play) == {BROKER: True, PUBLIC: True}
 

@@ -24,7 +24,7 @@ START = Plan(start_stopped=True)
 def test_a_guest_that_never_answers_is_given_up_within_bounds(tmp_path: Path) -> None:
     play = Play(tmp_path, START, GuestNode(running=False))
     context = play.context()
-    context.journal.note(found="stopped")
+    context.journal.note(state_before="stopped")
     play.target.command = lambda argv, seconds: ended(1)  # type: ignore[method-assign]
     with pytest.raises(StepFailed, match="no program could be run"):
         guest_state.start(context)
@@ -35,7 +35,7 @@ def test_a_guest_that_never_answers_is_given_up_within_bounds(tmp_path: Path) ->
 
 def test_start_and_restore_are_skipped_for_a_running_guest(tmp_path: Path) -> None:
     context = Play(tmp_path, START).context()
-    context.journal.note(found="running")
+    context.journal.note(state_before="running")
     with pytest.raises(Skip):
         guest_state.start(context)
     with pytest.raises(Skip):
@@ -45,7 +45,7 @@ def test_start_and_restore_are_skipped_for_a_running_guest(tmp_path: Path) -> No
 def test_a_guest_that_another_order_left_stopped_runs_on(tmp_path: Path) -> None:
     play = Play(tmp_path, START, GuestNode(running=False))
     context = play.context()
-    context.journal.note(found="stopped")
+    context.journal.note(state_before="stopped")
     left = PendingStart(vmid=101, kind="lxc", order_id="r-1", since=1000.0)
     pending_start.add(pending_start.folder_of(context.directory.parent), left)
     guest_state.start(context)
@@ -58,7 +58,7 @@ def test_a_guest_that_another_order_left_stopped_runs_on(tmp_path: Path) -> None
 def test_a_lock_is_outlived_when_a_guest_is_to_be_stopped_again(tmp_path: Path) -> None:
     play = Play(tmp_path, START)
     context = play.context()
-    context.journal.note(found="stopped", started=True)
+    context.journal.note(state_before="stopped", started_guest=True)
 
     def busy(method: str, path: str) -> None:
         if method == "POST" and not play.time.slept:
@@ -74,7 +74,7 @@ def test_a_lock_is_outlived_when_a_guest_is_to_be_stopped_again(tmp_path: Path) 
 def test_restore_fails_when_the_guest_cannot_be_stopped_again(tmp_path: Path) -> None:
     play = Play(tmp_path, START, GuestNode(lock="backup"))
     context = play.context()
-    context.journal.note(found="stopped", started=True)
+    context.journal.note(state_before="stopped", started_guest=True)
     with pytest.raises(StepFailed, match="could not be stopped again"):
         guest_state.restore(context)
     assert guest_state.left_in(context) == "running"
@@ -84,7 +84,7 @@ def test_a_guest_that_does_not_shut_down_gets_the_orders_time_and_is_not_killed(
     play = Play(tmp_path, START, GuestNode(faults={"vzshutdown": "container did not stop"}))
     context = play.context()
     context.job = replace(context.job, timeout_seconds=1200)
-    context.journal.note(found="stopped", started=True)
+    context.journal.note(state_before="stopped", started_guest=True)
     asked: list[dict[str, Any]] = []
     post = play.node.post
 
@@ -101,7 +101,7 @@ def test_a_guest_that_does_not_shut_down_gets_the_orders_time_and_is_not_killed(
 def test_a_guest_that_has_used_its_time_is_not_asked_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     play = Play(tmp_path, START, GuestNode())
     context = play.context()
-    context.journal.note(found="stopped", started=True)
+    context.journal.note(state_before="stopped", started_guest=True)
     asked: list[int] = []
 
     def late(_api: object, guest: object, *, timeout: int, pace: Pace) -> None:
@@ -119,7 +119,7 @@ def test_a_guest_that_has_used_its_time_is_not_asked_again(tmp_path: Path, monke
 def test_restore_resets_the_original_ha_state(tmp_path: Path, wanted: str) -> None:
     play = Play(tmp_path, START, GuestNode(running=False, ha=wanted))
     context = play.context()
-    context.journal.note(found="stopped")
+    context.journal.note(state_before="stopped")
     guest_state.start(context)
     assert (play.node.running, play.node.ha) == (True, "started")
     context = play.context()  # another supervisor, after the first was killed
@@ -130,7 +130,7 @@ def test_restore_resets_the_original_ha_state(tmp_path: Path, wanted: str) -> No
 def test_failed_ha_restore_adds_a_note_with_the_command(tmp_path: Path) -> None:
     play = Play(tmp_path, START, GuestNode(running=False, ha="disabled"))
     context = play.context()
-    context.journal.note(found="stopped")
+    context.journal.note(state_before="stopped")
     guest_state.start(context)
 
     def forbid(method: str, _path: str) -> None:
@@ -145,7 +145,7 @@ def test_failed_ha_restore_adds_a_note_with_the_command(tmp_path: Path) -> None:
 def test_unreadable_ha_state_does_not_block_start_or_restore(tmp_path: Path) -> None:
     play = Play(tmp_path, START, GuestNode(running=False, ha="stopped"))
     context = play.context()
-    context.journal.note(found="stopped")
+    context.journal.note(state_before="stopped")
 
     def forbid(_method: str, path: str) -> None:
         if "ha/resources" in path:

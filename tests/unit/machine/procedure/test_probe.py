@@ -98,7 +98,7 @@ def test_the_report_names_the_running_services_that_are_enabled(tmp_path: Path) 
 def test_a_job_of_an_earlier_release_is_finished_with_its_list_of_services(tmp_path: Path) -> None:
     play = Play(tmp_path, Plan(probes=[SERVICES]))
     context = play.context()
-    context.journal.note(serving=["app.service", "port 80"])
+    context.journal.note(services_before=["app.service", "port 80"])
     assert probe.run_probes(context, "after")[0].healthy
     play.target.serving = "end a\n"
     assert probe.run_until_healthy(context, "after")[0].healthy is False

@@ -28,7 +28,7 @@ def test_a_snapshot_is_written_down_before_it_is_asked_for(tmp_path: Path) -> No
     assert known == [1]
     (name,) = play.node.snapshots
     assert name.startswith("nanny-20261121")
-    assert context.records.of(101)[0].name == name == context.journal.facts["snapshot"]
+    assert context.records.of(101)[0].name == name == context.journal.facts.snapshot
     assert "op-1" in play.node.snapshots[name]["description"]
     told = protection.get_protection(context)
     assert told is not None
@@ -90,8 +90,8 @@ def test_snapshots_are_pruned_by_age_and_count_and_foreign_ones_stay(tmp_path: P
         play.node.snapshots[name] = {"snaptime": int(now), "description": ""}
     protection.protect(context)
     assert "2 snapshots of nanny-ops removed" in protection.release(context, needless=False)
-    assert {"nanny-new", "nanny-stray", "mine", context.journal.facts["snapshot"]} == set(play.node.snapshots)
-    assert context.journal.facts["strays"] == ["nanny-stray"]
+    assert {"nanny-new", "nanny-stray", "mine", context.journal.facts.snapshot} == set(play.node.snapshots)
+    assert context.journal.facts.strays == ["nanny-stray"]
     assert "nanny-gone" not in [record.name for record in context.records.of(101)]
 
 

@@ -19,7 +19,7 @@ PLAN = Plan(protect="require-snapshot", probes=[UNIT])
 
 def prepared(play: Play):
     context = play.context()
-    context.journal.note(found="running")
+    context.journal.note(state_before="running")
     protection.protect(context)
     probe.baseline(context)
     play.node.disk["app"] = "2"

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.job_facts import ScriptResult
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.workflow import INTERRUPTED
 from nanny_ops.machine.targets.script_run import RunResult
@@ -328,8 +329,8 @@ def test_kill_during_restore_does_not_trigger_a_rollback(tmp_path: Path) -> None
 def test_a_post_hook_that_failed_before_its_supervisor_was_killed_still_counts(tmp_path: Path, on_failure: str) -> None:
     play = Play(tmp_path, Plan(hooks=[hook("post", on_failure)]))
     journal = Journal(play.job_dir, play.now)
-    told = {"outcome": "ok", "reason": "1 package."}
-    journal.note(found="running", ready=True, script_begun=True, verdict=told)
+    told = ScriptResult(outcome=Outcome.OK, reason="1 package.")
+    journal.note(state_before="running", ready=True, script_begun=True, script_result=told)
     journal.begin("hook-1")
     verdict, _ = go(play, resume=True)
     assert verdict.outcome is (Outcome.HOOK_FAILED if on_failure == "must-succeed" else Outcome.OK)

@@ -1,0 +1,244 @@
+"""What the steps of a job record in its journal, for later steps, for the report, and for the next supervisor.
+
+A job survives an upgrade of the agent, so a stored name never changes and keeps its type; ``field(name=...)`` gives the
+stored name where a field has a better one. A new fact needs a default that means "not recorded".
+"""
+
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from msgspec import UNSET, Struct, UnsetType, field
+
+from nanny_ops.protocol.application import Applications, ImageUpdate
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import Protection, SavedEvidence, ServiceChange, Suspect, Watch
+from nanny_ops.protocol.readiness import ReadinessReport
+
+#: When a target is looked at.
+Stage = Literal["before", "after", "after_rollback"]
+
+
+class Failure(Struct, frozen=True):
+    """Why a change is rolled back."""
+
+    outcome: Outcome
+    reason: str
+
+
+class ScriptResult(Struct, frozen=True, kw_only=True):
+    """How the script has ended; the fields after ``reason`` are those of its process, whose output is in files."""
+
+    outcome: Outcome
+    reason: str
+    #: Unset if there is no result of a process; None is the code of one that even SIGKILL did not end.
+    exit_code: int | UnsetType | None = UNSET
+    timed_out: bool = False
+    stopped: bool = False
+    stdout_truncated: bool = False
+    stderr_truncated: bool = False
+    seconds: float = 0.0
+
+
+class ProjectWork(Struct, frozen=True, kw_only=True):
+    """The recreation of one Compose project."""
+
+    project: str
+    argv: list[str]
+    updates: list[ImageUpdate]
+    #: The ID of each other image that Compose will look at.
+    pins: dict[str, str]
+    has_outside_data: bool
+
+
+class NetworkItem(Struct, frozen=True):
+    """An ``address``, a ``route`` or ``forwarding``; a dynamic address is named by its network, as it may change."""
+
+    kind: str
+    name: str
+
+    @property
+    def is_ipv4(self) -> bool:
+        """Return whether it belongs to IPv4."""
+        return ":" not in self.name and "IPv6" not in self.name
+
+
+@dataclass(frozen=True)
+class StageFacts:
+    """What was seen of a target in one stage."""
+
+    profile_rows: list[str]
+    page_rows: list[str]
+    watch: Watch | None = None
+    changes: list[ServiceChange] | None = None
+
+
+class JobFacts(Struct, frozen=True, kw_only=True):
+    """All facts of a job; those that it has not recorded have their default."""
+
+    # Every job
+    #: The SHA-256 of the order with which the job began, and the time of that in UTC.
+    seal: str = ""
+    began: str = ""
+
+    # The guest's state
+    #: Its state before the job, and its node; empty for a host, and without Proxmox VE's API.
+    state_before: Literal["", "running", "stopped"] = field(name="found", default="")
+    node: str = ""
+    #: Whether the job may have started it, and so has to stop it again.
+    started_guest: bool = field(name="started", default=False)
+    #: The state that was requested of HA before that start.
+    ha_wanted: str = ""
+
+    # Protection
+    #: The name of the snapshot, recorded before Proxmox VE is asked for it.
+    snapshot: str | None = None
+    #: Whether a snapshot or backup was requested, and whether its failure may have left the guest locked or frozen.
+    protecting: bool = False
+    left_busy: bool = False
+    #: What was made, or why nothing was; None until that is known.
+    protection: Protection | None = None
+    #: A sentence on what the protection does not cover.
+    protection_remark: str = ""
+    removed_snapshots: list[str] = field(name="removed", default_factory=list)
+    #: Snapshots with our kind of name that no job of this node has recorded.
+    strays: list[str] = field(default_factory=list)
+
+    # The script
+    #: Whether the target was protected and ran; from then on, the post hooks that always run are due.
+    ready: bool = False
+    #: Whether the script may have started, so that it must not be started again.
+    script_begun: bool = False
+    script_result: ScriptResult | None = field(name="verdict", default=None)
+    #: The new version of each package that it has changed.
+    changed_packages: dict[str, str] = field(name="changed", default_factory=dict)
+    #: Whether the control plane will order a reboot after this patch.
+    reboot_follows: bool = False
+
+    # Health
+    #: The probes that failed before the change, and so are no reason for a rollback.
+    unhealthy_before: list[str] = field(name="ill", default_factory=list)
+    #: A ``Baseline`` as JSON, if the services are watched. Its record is in ``health``, above this module.
+    baseline: dict[str, Any] | None = None
+    #: The services that ran before the change; only releases up to 0.2 have recorded it, in place of a profile.
+    services_before: list[str] | None = field(name="serving", default=None)
+    #: The services that start at boot.
+    boot_services: list[str] = field(default_factory=list)
+    #: The rows of the profile and of the fetched pages, the result of the watch and its differences; see :meth:`at`.
+    profile_before: list[str] = field(default_factory=list)
+    profile_after: list[str] = field(default_factory=list)
+    profile_after_rollback: list[str] = field(default_factory=list)
+    pages_before: list[str] = field(default_factory=list)
+    pages_after: list[str] = field(default_factory=list)
+    pages_after_rollback: list[str] = field(default_factory=list)
+    watch_after: Watch | None = None
+    watch_after_rollback: Watch | None = None
+    changes_after: list[ServiceChange] | None = None
+    changes_after_rollback: list[ServiceChange] | None = None
+    #: What the failing services said, and the packages that may have broken them.
+    evidence: list[SavedEvidence] = field(default_factory=list)
+    suspects: list[Suspect] = field(default_factory=list)
+    #: The differences with which the job has ended; None if nothing was compared.
+    service_changes: list[ServiceChange] | None = None
+
+    # Rollback
+    #: Recorded before a rollback begins, since the probes may pass again when the next supervisor comes.
+    rollback_cause: Failure | None = field(name="found_ill", default=None)
+    #: The task of Proxmox VE; empty if there is none, or the last has failed.
+    rollback_task: str = ""
+    #: None if no rollback was tried.
+    rolled_back: bool | None = None
+    #: The time between snapshot and rollback, whose changes of data are lost.
+    discarded_seconds: int | None = None
+    #: Of an ordered rollback: whether the guest ran before it; None until it begins.
+    guest_ran: bool | None = field(name="ran", default=None)
+
+    # An ordered reboot
+    #: What identifies the boot before it; None until that is read.
+    boot_marker: str | None = field(name="before", default=None)
+    reboot_problem: str = field(name="problem", default="")
+    #: Whether the guest was shut down and could not be started.
+    left_stopped: bool = field(name="stopped", default=False)
+
+    # Applications
+    #: Whether a Docker engine runs; None if that is unknown.
+    has_docker: bool | None = None
+    #: The tags under which pulled images wait, recorded before each pull.
+    waiting_tags: list[str] = field(default_factory=list)
+    #: The projects to recreate, and the services whose images stay as they are.
+    image_work: list[ProjectWork] = field(default_factory=list)
+    images_left: list[ImageUpdate] = field(default_factory=list)
+    #: How many of those projects were recreated; None until that step has ended.
+    projects_done: int | None = None
+    #: The images that containers may have got.
+    changed_images: list[ImageUpdate] = field(default_factory=list)
+    #: The guest's applications after the job; None if they were not listed.
+    applications: Applications | None = None
+
+    # A release upgrade
+    readiness: ReadinessReport | None = None
+    #: The checks of the readiness that the order has overridden.
+    overridden: list[str] = field(default_factory=list)
+    #: The network before the upgrade, None if it could not be read; and what is missing of it afterwards.
+    network: list[NetworkItem] | None = None
+    network_lost: list[ServiceChange] = field(default_factory=list)
+    #: Whether the job has rebooted the guest.
+    rebooted: bool = False
+    #: The answers of the upgraded guest, under the keys kernel, build, unneeded and obsolete.
+    leftovers: dict[str, list[str]] = field(default_factory=dict)
+
+    # A rehearsal
+    #: The version of each package that was downloaded for it; None without a download.
+    downloaded: dict[str, str] | None = None
+    #: The ID of the clone, and why it could not be removed.
+    clone: int = 0
+    clone_left: str = ""
+    #: The version of each package that the clone has installed.
+    rehearsed: dict[str, str] = field(default_factory=dict)
+    #: What the clone proves nothing about.
+    unproven: list[str] = field(default_factory=list)
+    #: Its result, and what broke on the clone.
+    rehearsal: Literal["passed", "broken", "none"] = "none"
+    clone_failure: str = field(name="broken", default="")
+
+    @property
+    def was_stopped(self) -> bool:
+        """Return whether the target is a guest that was stopped before the job."""
+        return self.state_before == "stopped"
+
+    @property
+    def script_outcome(self) -> Outcome | None:
+        """Return the outcome of the script; None if it has not ended."""
+        return self.script_result.outcome if self.script_result else None
+
+    def at(self, stage: Stage) -> StageFacts:
+        """Return what was seen in a stage; nothing is watched before the change."""
+        if stage == "before":
+            return StageFacts(self.profile_before, self.pages_before)
+        if stage == "after":
+            return StageFacts(self.profile_after, self.pages_after, self.watch_after, self.changes_after)
+        return StageFacts(
+            self.profile_after_rollback,
+            self.pages_after_rollback,
+            self.watch_after_rollback,
+            self.changes_after_rollback,
+        )
+
+
+#: The fields that decide nothing, so that a job can go on without them. Any other one that cannot be read ends it.
+ONLY_REPORTED = frozenset(
+    {
+        "applications",
+        "boot_services",
+        "clone_failure",
+        "discarded_seconds",
+        "evidence",
+        "images_left",
+        "leftovers",
+        "node",
+        "overridden",
+        "protection_remark",
+        "strays",
+        "suspects",
+        "unproven",
+    }
+)
