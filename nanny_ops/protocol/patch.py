@@ -126,7 +126,7 @@ class PackageChange:
     version: Annotated[str, MaxLen(255)] = ""
     old_version: Annotated[str, MaxLen(255)] = ""
     action: Annotated[str, MaxLen(64)] = "upgrade"
-    #: Null if the distribution does not mark security updates.
+    #: Null if its repository does not mark security updates.
     security: bool | None = None
     repository: Annotated[str, MaxLen(255)] = ""
     #: Bytes to download; null if unknown.

@@ -138,7 +138,7 @@ class RolloutRequest(RolloutTerms):
 
 @dataclass(frozen=True, kw_only=True)
 class PlannedPackage:
-    """A package that is to be upgraded; ``security`` is null if the distribution does not mark security updates."""
+    """A package that is to be upgraded; ``security`` is null if its repository does not mark security updates."""
 
     name: str
     old_version: str

@@ -50,5 +50,6 @@ def _check(found: Assessment, name: str, node: str, vmid: int | None, obstacle: 
         state="waiting" if is_first and not obstacle else found.package_state,
         pending=found.pending,
         security=found.security,
+        unrated=found.unrated,
         why=obstacle if is_first else found.why,
     )

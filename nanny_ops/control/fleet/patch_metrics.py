@@ -8,7 +8,7 @@ from nanny_ops.protocol.views.upkeep import UpkeepRow
 HELP = {
     "nanny_updates_state": "Whether a host or guest is up_to_date, has updates pending, or is unknown.",
     "nanny_updates_pending": "Packages to update; absent if that is unknown.",
-    "nanny_security_updates_pending": "Security updates among them, also held ones; absent if that is unknown.",
+    "nanny_security_updates_pending": "Known security updates among them, also held ones; absent if it is unknown.",
     "nanny_image_updates_pending": "Container images of a guest that are known to have an update.",
     "nanny_image_updates_unknown": "Container images of a guest of which that is unknown, or was not checked.",
 }

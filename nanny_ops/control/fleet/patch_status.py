@@ -120,16 +120,23 @@ class Assessment(NamedTuple):
 
     @property
     def security(self) -> int | None:
-        """Return how many of them are security fixes, None where that is not known."""
-        if self.kept.looked_at is None or self.waits.undecided:
+        """Return how many of them are known to be security fixes; None if none is known, but there may be some."""
+        if self.kept.looked_at is None:
             return None
-        return self.waits.security or (None if self.kept.is_inconclusive else 0)
+        if self.waits.security:
+            return self.waits.security
+        return None if self.unrated or self.kept.is_inconclusive else 0
+
+    @property
+    def unrated(self) -> int:
+        """Return how many of them come from a repository that does not mark security fixes."""
+        return self.waits.undecided
 
     @property
     def brief(self) -> dict[str, Any]:
         """Return the fields that lists of hosts and of guests share."""
         restart = self.kept.body.get("reboot_required")
-        return {"pending": self.pending, "security": self.security, "restart_required": restart}
+        return {"pending": self.pending, "security": self.security, "unrated": self.unrated, "restart_required": restart}
 
 
 def page(
@@ -280,6 +287,7 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         package_state=found.package_state,
         pending=found.pending,
         security=found.security,
+        unrated=found.unrated,
         left=kept.body.get("left"),
         restart_required=kept.body.get("reboot_required"),
         restart_why=[*kept.body.get("reboot_why", []), *([old_qemu.WHY] if found.old_qemu else [])],

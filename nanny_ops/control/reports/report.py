@@ -35,7 +35,7 @@ from nanny_ops.protocol.report import (
     guests_and_hosts,
 )
 from nanny_ops.protocol.text.clock import stamp
-from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, Tone
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
@@ -271,7 +271,7 @@ def _left(item: ReportTarget, row: UpkeepRow) -> ReportItem | None:
         pending, security = len(item.security) + len(item.others), len(item.security)
     if row.state == "up_to_date" or (item.result == Result.SKIPPED and not pending):
         return None
-    fixes = f", with {counted(security, 'security fix')}" if security else ""
+    fixes = f", with {at_least(counted(security, 'security fix'), row.unrated)}" if security else ""
     numbers = f"{counted(pending, 'update')}{fixes}." if pending else "Its updates are not known."
     if row.package_state == "up_to_date":
         return images.left(item, row, _page(row))

@@ -58,6 +58,8 @@ class FirstCheck:
     state: Literal["waiting", "up_to_date", "pending", "unknown"]
     pending: int | None
     security: int | None
+    #: Pending updates whose repository does not mark security fixes; if there are any, ``security`` is a minimum.
+    unrated: int = 0
     why: str
 
 

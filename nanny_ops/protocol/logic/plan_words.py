@@ -8,7 +8,7 @@ from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutTerms
 from nanny_ops.protocol.text import duration
-from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.plural import at_least, counted
 
 #: Names in one sentence, and sentences about targets that are unprotected or left out.
 MAX_NAMES, MAX_REASONS = 12, 10
@@ -85,7 +85,8 @@ def _with_updates(target: PlannedTarget, none: str) -> str:
     if not target.packages:
         return f"{target.name} ({'updates unknown' if target.packages is None else images or none})"
     security = sum(bool(package.security) for package in target.packages)
-    fixes = f", {security} for security" if security else ""
+    unrated = sum(package.security is None for package in target.packages)
+    fixes = f", {at_least(security, unrated)} for security" if security else ""
     return f"{target.name} ({counted(len(target.packages), 'update')}{fixes}{images and f', and {images}'})"
 
 

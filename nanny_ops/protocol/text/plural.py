@@ -27,3 +27,8 @@ def noun_for(number: float | None, noun: str, several: str = "") -> str:
 def first_of(names: Sequence[str], limit: int) -> str:
     """Return the first names, and the number of the others."""
     return ", ".join(names[:limit]) + (f" and {len(names) - limit:,} more" if names[limit:] else "")
+
+
+def at_least(number: object, unknown: int) -> str:
+    """Write a number as a minimum if it is ``unknown`` of some further things whether they count."""
+    return f"at least {number}" if unknown else str(number)

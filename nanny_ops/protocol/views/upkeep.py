@@ -27,6 +27,8 @@ class UpkeepRow:
     why: str
     pending: int | None
     security: int | None
+    #: Pending updates whose repository does not mark security fixes; if there are any, ``security`` is a minimum.
+    unrated: int = 0
     #: Packages that could be upgraded and are held, phased, excluded or kept back.
     left: int | None
     restart_required: bool | None

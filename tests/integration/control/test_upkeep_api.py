@@ -8,6 +8,7 @@ import httpx
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from nanny_ops.cli.operator.fleet.updates import waiting
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.integration.control.conftest import Agent
 from tests.integration.control.guide import LXC, NODE
@@ -25,8 +26,8 @@ def test_a_dry_run_is_seen_by_its_team_and_by_nobody_else(
     rows = {row["name"]: row for row in viewer.get("/api/upkeep", params={"limit": 500}).json()["items"]}
     assert (rows["kept-web1"]["state"], rows["kept-web1"]["security"]) == ("pending", 1)
     assert (rows["kept-web2"]["state"], rows["kept1"]["state"]) == ("unknown", "unknown")
-    waiting = viewer.get("/api/upkeep", params={"state": "pending", "security": "true"}).json()["items"]
-    assert "kept-web1" in {row["name"] for row in waiting}
+    exposed = viewer.get("/api/upkeep", params={"state": "pending", "security": "true"}).json()["items"]
+    assert "kept-web1" in {row["name"] for row in exposed}
     assert "kept-web1" not in {row["name"] for row in stranger.get("/api/upkeep").json()["items"]}
     assert viewer.get("/api/upkeep", params={"state": "fine"}).status_code == 422
 
@@ -108,6 +109,18 @@ def test_an_ordinary_update_that_the_package_manager_holds_back_is_only_counted(
 def test_skipped_update_without_a_security_rating_counts_as_pending(guest: Guest) -> None:
     guest.end("dry-run", "nothing_to_do", left=[{**FIX, "security": None, "why": "held"}])
     assert (guest.row()["state"], guest.row()["security"]) == ("pending", None)
+
+
+def test_an_update_from_a_third_party_does_not_hide_the_security_fixes(guest: Guest) -> None:
+    guest.end("dry-run", "ok", FIX, {**FIX, "name": "docker-ce", "security": None})
+    row = guest.row()
+    assert (row["pending"], row["security"], row["unrated"]) == (2, 1, 1)
+    assert guest.metrics()["nanny_security_updates_pending"] == 1
+    exposed = guest.operator.get("/api/upkeep", params={"security": "true", "limit": 500}).json()["items"]
+    assert row["guest_id"] in {item["guest_id"] for item in exposed}
+    guests = guest.operator.get("/api/guests", params={"limit": 500}).json()["items"]
+    (listed,) = [item for item in guests if item["name"] == guest.name]
+    assert waiting(listed["upkeep"]) == "2 (at least 1 security)"
 
 
 def test_a_fix_that_was_rolled_back_is_pending_again(guest: Guest) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterator
 
 from nanny_ops.protocol.agents.join import FirstCheck, JoinedAgent, JoinProgress
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.plural import at_least, counted
 
 #: Seconds between two requests.
 PAUSE = 2.0
@@ -69,7 +69,9 @@ def _faults(agent: JoinedAgent, *, minor: bool) -> Iterator[str]:
 def describe(check: FirstCheck) -> str:
     """Return the line of a host or guest."""
     if check.state == "pending":
-        result = counted(check.pending or 0, "update") + (f", {check.security} for security" if check.security else "")
+        result = counted(check.pending or 0, "update")
+        if check.security:
+            result += f", {at_least(check.security, check.unrated)} for security"
     else:
         result = "up to date" if check.state == "up_to_date" else f"unknown: {check.why}"
     return plain(f"  {check.vmid or 'host':<6}{check.name:<23} {check.node:<11} {result}")

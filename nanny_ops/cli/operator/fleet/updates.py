@@ -10,7 +10,7 @@ from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, show
 from nanny_ops.protocol.patch_report import StaleService
-from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.views.upkeep import Support, UpkeepState
 
 app = Noun("Pending updates and restarts.", cls=with_default("list"), no_args_is_help=False)
@@ -57,11 +57,16 @@ def waiting(kept: Mapping[str, Any] | None) -> str:
     """Format a guest's pending updates: ``12 (3 security)``, ``none``, or ``?`` if unknown."""
     if not kept or kept["state"] == "unknown":
         return "?"
-    security = f" ({kept['security']} security)" if kept["security"] else ""
+    security = f" ({_security(kept)} security)" if kept["security"] else ""
     if kept.get("images_pending"):
         images = counted(kept["images_pending"], "image")
         return f"{kept['pending']}{security}, {images}" if kept["pending"] else images
     return f"{kept['pending']}{security}" if kept["state"] == "pending" else "none"
+
+
+def _security(record: Mapping[str, Any]) -> str:
+    """Format the number of security fixes; an older control plane does not count unrated updates."""
+    return "?" if record["security"] is None else at_least(record["security"], record.get("unrated", 0))
 
 
 def _restart(record: Mapping[str, Any]) -> str:
@@ -77,6 +82,6 @@ def _restart(record: Mapping[str, Any]) -> str:
 def _row(record: dict[str, Any]) -> dict[str, Any]:
     label = record["name"] if record["vmid"] is None else f"{record['vmid']} {record['name']}"
     until = record["supported_until"]
-    unknown = {name: "?" for name in ("pending", "security") if record[name] is None}
+    counts = {"pending": "?" if record["pending"] is None else record["pending"], "security": _security(record)}
     text = f"{until} (ended)" if record["support"] == "ended" else until or record["support"]
-    return {**record, "restart": _restart(record), "who": label, "until": text, **unknown}
+    return {**record, "restart": _restart(record), "who": label, "until": text, **counts}

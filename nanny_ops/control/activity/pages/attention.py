@@ -47,7 +47,7 @@ class GuestCounts:
         """Count them."""
         self.statuses = Counter(entry.status for entry in guests)
         self.updates = Counter(entry.updates for entry in guests)
-        #: Guests whose distribution does not say which of their updates are security updates.
+        #: Guests with updates of which none is known to be a security update, although some may be.
         self.unrated = sum(entry.updates == "pending" and entry.upkeep.security is None for entry in guests)
         #: Guests with security updates, the most affected first.
         self.exposed = guest_search.find(guests, GuestQuery(updates="security", sort="updates"))
@@ -244,7 +244,8 @@ def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
         yield Item("unknown", AGENTS, f"Updates unknown for {plural(hosts, 'host')}", "There is no current check.")
     if guests.unrated:
         title = f"Unrated updates for {plural(guests.unrated, 'guest')}"
-        yield Item("unknown", f"{GUESTS}?updates=pending", title, "The distribution does not mark security updates.")
+        detail = "A repository does not mark security updates, or could not be read."
+        yield Item("unknown", f"{GUESTS}?updates=pending", title, detail)
 
 
 def _more(things: Sequence[object], tone: str, url: str, label: str) -> Iterator[Item]:

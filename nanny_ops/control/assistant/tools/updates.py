@@ -242,7 +242,7 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
     subject = f"pending {'security ' if security else ''}updates" + (
         f" of {join_first(args.packages)}" if args.packages else ""
     )
-    reason = NO_SCAN + (", or the distribution does not mark security updates" if security and unmarked else "")
+    reason = NO_SCAN + (", or a repository does not mark security updates" if security and unmarked else "")
     result = tally(verdicts, args, f"have {subject}", f"have no {subject}", reason, UPKEEP)
     total = sum(map(len, found.values()))
     if args.packages and not expand(view, args.packages) and result.status == "ok":
