@@ -9,13 +9,27 @@ link_indexes() { # from folder, to folder
     find "$1" -maxdepth 1 ! -type d ! -name lock -exec sh -c 'to=$1 && shift && ln -s "$@" "$to/"' sh "$2" {} + 2>/dev/null
 }
 
-refresh() { # false if apt-get failed; its output is in $work/update
+# apt-get prints "Err:" for each form of an index that a mirror lacks, and then tries the next form under the same number.
+# Print its output without the errors that a "Get:" or "Hit:" of that number has made good, and without their reasons.
+without_recovered() { # output of apt-get update
+    awk '{ line[NR] = $0; split($1, word, ":"); kind[NR] = word[1]; number[NR] = word[2] }
+    /^(Get|Hit):[0-9]+ / { fetched[number[NR]] = NR }
+    END {
+        for (i = 1; i <= NR; i++) {
+            if (line[i] !~ /^ /) recovered = kind[i] == "Err" && fetched[number[i]] > i
+            if (!recovered) print line[i]
+        }
+    }' "$1"
+}
+
+refresh() { # false if apt-get failed; its output, with only the errors that remain, is in $work/update
     # A dry run may not need the binary cache, or have it already; else the first command that needs it builds it.
     ! $dry_run || set -- -o=pkgCacheFile::Generate=false
     while :; do
-        apt "$@" update >"$work/update" 2>&1
+        apt "$@" update >"$work/update-whole" 2>&1
         code=$?
-        cat "$work/update"
+        cat "$work/update-whole"
+        without_recovered "$work/update-whole" >"$work/update"
         if [ "$code" -eq 0 ] || ! locked "$work/update"; then return "$code"; fi
         wait_for_lock "$(lock_holder)" || give_up "$work/update"
     done

@@ -200,3 +200,19 @@ def test_cache_is_not_kept_on_tmpfs(guest: Guest) -> None:
         assert list(guest.kept.iterdir()) == []
     finally:
         must(["umount", str(place)], TIME_LIMIT)
+
+
+@pytest.mark.parametrize("words", [["--dry-run"], []])
+def test_a_mirror_without_the_compressed_index_is_refreshed(guest: Guest, words: list[str]) -> None:
+    for file in guest.folder.glob("dists/**/Packages.gz"):
+        file.unlink()
+    assert (guest.patch(*words), guest.notes.not_refreshed) == ((0, ALL), []), guest.root.said
+    assert " 404 " in guest.log.read_text(), "apt has met the error, and gone on"
+
+
+def test_beside_such_a_mirror_only_the_suite_without_any_index_has_failed(guest: Guest) -> None:
+    for file in (*guest.folder.glob("dists/stable/**/*.gz"), *guest.folder.glob("dists/stable-security/**/Packages*")):
+        file.unlink()
+    assert guest.patch("--dry-run") == (4, without("tls"))
+    (failed,) = guest.notes.not_refreshed
+    assert " stable-security (404 " in failed

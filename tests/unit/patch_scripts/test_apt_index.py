@@ -102,3 +102,11 @@ def test_a_reason_of_many_long_lines_keeps_its_end(awk: Path, tmp_path: Path) ->
     reason, _ = unrefreshed(awk, tmp_path)[f"{SITE} a"]
     assert reason.startswith("Sub-process /usr/bin/sqv")
     assert reason.endswith("because: SHA1 is not considered secure")
+
+
+def test_an_error_counts_unless_its_number_is_fetched_afterwards(awk: Path, tmp_path: Path) -> None:
+    recovered = [f"Err:3 {SITE} a/main amd64 Packages", "  404  Not Found"]
+    rest = [f"Get:31 {SITE} b/main amd64 Packages [9 B]", f"Get:3 {SITE} a/main amd64 Packages [899 B]"]
+    rest += [f"Err:31 {SITE} b/main amd64 Packages", "  Hash Sum mismatch", "Reading package lists..."]
+    (tmp_path / "said").write_text("\n".join([*recovered, *rest, ""]))
+    assert call(awk, ("apt_index",), 'without_recovered "$work/said"', tmp_path) == rest
