@@ -281,3 +281,16 @@ def test_a_backup_on_demand_is_followed_and_found_on_its_storage(tmp_path: Path,
         names.append(told.name)
         time.sleep(1.1)  # an archive is named by its second
     assert len(set(names)) == 2
+
+
+def test_an_unfinished_backup_on_a_backup_server_is_no_protection(tmp_path: Path, lab: Lab, api: Client) -> None:
+    plan, guest = Plan(protect="require-backup"), 105
+    begun = Volume(f"server:backup/ct/{guest}/now", "backup", "pbs-ct", 1, int(time.time()), vmid=guest)
+    server = lab.cluster.storages["server"] = Storage("server", volumes={"pve1": [begun]})
+    try:
+        with pytest.raises(StepFailed, match="There is no backup from the last"):
+            protection.protect(context(tmp_path / "begun", api, guest, plan))
+        server.volumes["pve1"] = [replace(begun, size=5000)]
+        assert "is recent enough" in protection.protect(context(tmp_path / "whole", api, guest, plan))
+    finally:
+        del lab.cluster.storages["server"]

@@ -15,6 +15,7 @@ from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import backup, power, snapshot
+from nanny_ops.machine.proxmox.guest import is_unfinished
 from nanny_ops.machine.proxmox.task import Upid, has_ended
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
@@ -257,12 +258,13 @@ def _find_backup(context: JobContext, pve: PveGuest) -> dict[str, Any] | None:
 
 
 def _newest(backups: list[dict[str, Any]], since: float) -> dict[str, Any] | None:
-    """Return the newest backup since a time that is not empty and has not failed a verification."""
+    """Return the newest backup since a time that is finished, is not empty and has not failed a verification."""
     valid = [
         entry
         for entry in backups
         if int(entry.get("ctime", 0)) >= since
         and int(entry.get("size", 0)) > 0
+        and not is_unfinished(entry)
         and (entry.get("verification") or {}).get("state", "ok") == "ok"
     ]
     return max(valid, key=lambda entry: int(entry["ctime"]), default=None)

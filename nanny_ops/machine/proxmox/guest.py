@@ -47,15 +47,22 @@ def replications(entries: Sequence[Entry]) -> dict[int, list[Body]]:
     return by_vmid
 
 
+def is_unfinished(backup: Entry) -> bool:
+    """Return whether a backup on a Backup Server has no manifest; Proxmox VE then gives it the size 1."""
+    return backup.get("format") in ("pbs-ct", "pbs-vm") and to_int(backup.get("size")) <= 1
+
+
 def newest_backups(contents: Iterable[Entry]) -> dict[str, Body]:
     """Return the admin's newest backup of each guest by ``KIND/VMID``, or by ``VMID`` where the kind is not listed.
 
-    Ours are left out, since they would hide a backup job that has stopped working.
+    Ours and unfinished ones are left out, since they would hide a backup job that has stopped working.
     """
     newest: dict[str, Body] = {}
     for entry in contents:
         vmid, at = to_int(entry.get("vmid")), to_int(entry.get("ctime"))
         if not vmid or entry.get("content", "backup") != "backup" or maker_of(str(entry.get("notes") or "")):
+            continue
+        if is_unfinished(entry):
             continue
         key = f"{entry['subtype']}/{vmid}" if entry.get("subtype") in ("lxc", "qemu") else str(vmid)
         if key not in newest or newest[key]["last_at"] < at:

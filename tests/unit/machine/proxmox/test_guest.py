@@ -59,3 +59,10 @@ def test_tags_are_sorted_as_the_api_sorts_them(text: str) -> None:
 @given(st.none() | st.integers() | st.floats() | st.text(max_size=10))
 def test_to_int_returns_a_non_negative_number_for_any_value(value: object) -> None:
     assert guest.to_int(value) >= 0
+
+
+def test_an_unfinished_backup_on_a_backup_server_is_not_the_newest() -> None:
+    whole = {"volid": "pbs:1", "vmid": 101, "ctime": 10, "format": "pbs-vm", "size": 5000}
+    unfinished = whole | {"volid": "pbs:2", "ctime": 20, "size": 1}
+    assert guest.newest_backups([whole, unfinished])["101"]["last_volume"] == "pbs:1"
+    assert guest.newest_backups([unfinished]) == {}
