@@ -1,4 +1,4 @@
-"""List backups and ask guest agents as root, for a daemon whose token may only audit.
+"""List backups and ZFS snapshots, and ask guest agents as root, for a daemon whose token may only audit.
 
 As a program, it reads a ReadDetails as JSON from standard input and writes the reply frame to standard output; its
 argument is the state directory, which has the token for jobs.
@@ -69,6 +69,7 @@ class DetailReader:
         return Detail(
             node=query.node,
             vmid=query.vmid,
+            zfs=query.zfs,
             fields=answer if isinstance(answer, dict) else None,
             error=answer.message if isinstance(answer, ProxmoxError) else "",
             costly=self._token_for(query) is None,

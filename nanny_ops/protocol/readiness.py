@@ -25,6 +25,7 @@ CHECKS = {
     "unreadable": "The system could not be read, for example because the guest is stopped.",
     "proxmox-api": "Proxmox VE could not be asked about the guest.",
     "no-snapshot": "No snapshot of the guest is possible, so an upgrade could not be rolled back.",
+    "other-snapshots": "Another tool makes ZFS snapshots of the guest, after which it cannot be rolled back.",
     "pve-container": "A node has a version of pve-container that refuses to start the new release.",
     "nesting": "A container with systemd lacks the feature nesting.",
     "proxmox-product": "The guest is a Proxmox product, which has an upgrade procedure of its own.",

@@ -19,7 +19,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import ProxmoxAccess, PruneJob
 from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.launch import job_store
-from nanny_ops.machine.procedure import access, protection, protection_check
+from nanny_ops.machine.procedure import access, protection, protection_check, rollback
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -32,6 +32,7 @@ from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.snapshot import backup_name, backup_note, maker_of
 from tests.fakes.guest_node import GuestNode
 from tests.fakes.quick_pace import quick_pace
+from tests.fakes.zfs import Zfs
 from tests.unit.machine.jobs.test_prune_job import ACCESS
 from tests.unit.machine.procedure.stage import Play
 
@@ -284,8 +285,8 @@ def test_a_backup_on_demand_is_followed_and_found_on_its_storage(tmp_path: Path,
 
 
 def test_an_unfinished_backup_on_a_backup_server_is_no_protection(tmp_path: Path, lab: Lab, api: Client) -> None:
-    plan, guest = Plan(protect="require-backup"), 105
-    begun = Volume(f"server:backup/ct/{guest}/now", "backup", "pbs-ct", 1, int(time.time()), vmid=guest)
+    plan, guest = Plan(protect="require-backup", backup_max_age_hours=1), MACHINE
+    begun = Volume(f"server:backup/vm/{guest}/now", "backup", "pbs-vm", 1, int(time.time()), vmid=guest)
     server = lab.cluster.storages["server"] = Storage("server", volumes={"pve1": [begun]})
     try:
         with pytest.raises(StepFailed, match="There is no backup from the last"):
@@ -294,3 +295,27 @@ def test_an_unfinished_backup_on_a_backup_server_is_no_protection(tmp_path: Path
         assert "is recent enough" in protection.protect(context(tmp_path / "whole", api, guest, plan))
     finally:
         del lab.cluster.storages["server"]
+
+
+def test_a_guest_is_not_stopped_for_a_rollback_that_a_snapshot_of_sanoid_prevents(
+    tmp_path: Path, lab: Lab, api: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    guest, sanoid = Guest("pve1", "lxc", SNAP), "autosnap_2027-01-30_03:00:01_hourly"
+    dataset, disk = f"rpool/data/subvol-{SNAP}-disk-0", lab.cluster.guests[SNAP].conf["rootfs"]
+    lab.cluster.storages["tank"] = Storage("tank", "zfspool", "", options={"pool": "rpool/data", "sparse": "1"})
+    lab.cluster.update(SNAP, rootfs=f"tank:subvol-{SNAP}-disk-0,size=4G")
+    job, zfs = context(tmp_path, api, SNAP, Plan(protect="require-snapshot")), Zfs(tmp_path / "bin", monkeypatch)
+    try:
+        power.start(api, guest, pace=QUICK)
+        protection.protect(job)
+        ours = list(lab.cluster.guests[SNAP].snapshots)[-1]
+        zfs.snapshot(dataset, ours, sanoid, at=time.time())
+        tasks = api.get("nodes/pve1/tasks", source="all", vmid=SNAP)
+        with pytest.raises(StepFailed, match=f"'zfs destroy {dataset}@{sanoid}'.*'pct rollback {SNAP} {ours}'"):
+            rollback.roll_back(job)
+        assert api.get("nodes/pve1/tasks", source="all", vmid=SNAP) == tasks
+        assert (power.current(api, guest)["status"], zfs.commands) == ("running", {"list"})
+    finally:
+        protection.release(job, needless=True)
+        lab.cluster.update(SNAP, rootfs=disk)
+        del lab.cluster.storages["tank"]

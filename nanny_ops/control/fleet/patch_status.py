@@ -136,7 +136,12 @@ class Assessment(NamedTuple):
     def brief(self) -> dict[str, Any]:
         """Return the fields that lists of hosts and of guests share."""
         restart = self.kept.body.get("reboot_required")
-        return {"pending": self.pending, "security": self.security, "unrated": self.unrated, "restart_required": restart}
+        return {
+            "pending": self.pending,
+            "security": self.security,
+            "unrated": self.unrated,
+            "restart_required": restart,
+        }
 
 
 def page(

@@ -179,6 +179,7 @@ class Forecast:
             is_running=guest.status == "running",
             setups=guest_disks.setups(self._tx, guest),
             stalls=guest_disks.stalls(self._tx, guest),
+            snapshot_series=guest_disks.snapshot_series(self._tx, guest),
             temporary_copy=guest_disks.temporary_copy(self._tx, guest, self._now),
             claimed={
                 name: sum(pool[vmid] for vmid in takewhile(lambda other: other != guest.vmid, pool))

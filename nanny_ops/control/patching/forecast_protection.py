@@ -1,6 +1,6 @@
 """Which snapshot or backup a guest will get, by the jobs' token, its disks and the storages of its node."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Literal
@@ -52,6 +52,7 @@ class GuestSetting:
     #: As :mod:`guest_disks` returns them; an agent that reports no setups asks only for the least room.
     setups: Mapping[str, StorageSetup] = field(default_factory=dict)
     stalls: Mapping[str, int] = field(default_factory=dict)
+    snapshot_series: Sequence[str] = ()
     temporary_copy: tuple[int, int] = (0, 0)
     #: The bytes that the snapshots of the guests before it may claim, by storage.
     claimed: Mapping[str, int] = field(default_factory=dict)
@@ -123,6 +124,8 @@ def _snapshot(guest: GuestSetting) -> Shield:
         f"It may stand still for minutes while a snapshot of its {_gib(size)} of qcow2 on {name} is made or removed."
         for name, size in guest.stalls.items()
     ]
+    if guest.snapshot_series:
+        remarks.append(protection.series_warning(guest.snapshot_series))
     return replace(found, remarks=remarks, claims=claims)
 
 

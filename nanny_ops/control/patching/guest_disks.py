@@ -54,6 +54,15 @@ def stalls(tx: Tx, guest: Guest) -> dict[str, int]:
     return {setup.name: size for setup in setups_in_use(tx, guest) if (size := setup.stalling_bytes(disks))}
 
 
+def snapshot_series(tx: Tx, guest: Guest) -> list[str]:
+    """Return the patterns of the ZFS snapshots that other tools keep making of a guest's disks."""
+    node = _node(tx, guest)
+    by_guest = (node.body.get("zfs_snapshot_series") if node else None) or {}
+    patterns: list[str] = by_guest.get(str(guest.vmid), [])
+    # The pool may still have a disk that the guest no longer uses.
+    return patterns if patterns and any(setup.type == "zfspool" for setup in setups_in_use(tx, guest)) else []
+
+
 def temporary_copy(tx: Tx, guest: Guest, now: datetime) -> tuple[int, int]:
     """Return the bytes that vzdump copies first outside a tmpdir, and those free on the node's root file system.
 

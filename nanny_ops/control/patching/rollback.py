@@ -197,4 +197,9 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
             f"The storage {', '.join(storages)} can only be rolled back to its newest snapshot. "
             f"First remove {', '.join(newer)} in Proxmox VE; nanny-ops removes nothing for a rollback."
         )
+    if series := guest_disks.snapshot_series(tx, guest):
+        warnings.append(
+            f"Another tool makes ZFS snapshots of its disks ({', '.join(series)}). If one is newer than {name}, the "
+            "rollback is refused before the guest is stopped, and the reason names those to remove."
+        )
     return warnings

@@ -149,6 +149,8 @@ class DetailQuery:
     #: The VM's options for its guest agent and its network, and the seconds since its start.
     conf: dict[str, str] = field(default_factory=dict)
     uptime: int = 0
+    #: Whether it asks for the ZFS snapshots on this machine instead of the backups.
+    zfs: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -173,6 +175,8 @@ class Detail:
     error: str = ""
     #: Whether it was read with ``pvesh``, which costs a hundred times as much as the API.
     costly: bool = False
+    #: As in its query.
+    zfs: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -267,6 +267,7 @@ class Reader:
         calls = self._sections.calls(due, self._get, self._permissions, self._release, now)
         self._sections.store(gather(calls, until, tick=self._tick), self._tick(), self._now())
         if self._helper is not None:
+            delegated += delegation.of_zfs(self._sections, place.node)
             delegation.read_due(
                 self._helper, self._sections, delegated, tick=self._tick(), until=until, wall=self._now()
             )

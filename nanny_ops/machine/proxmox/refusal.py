@@ -41,7 +41,10 @@ ERRORS: tuple[tuple[str, type[ProxmoxError], str], ...] = (
     (
         r"can't rollback, '(?P<name>[^']+)' is not most recent snapshot on '(?P<volume>[^']+)'",
         SnapshotInTheWay,
-        "{volume} can only be rolled back to its newest snapshot; remove those newer than {name} first.",
+        (
+            "{volume} can only be rolled back to its newest snapshot; remove those newer than {name} first. "
+            "On ZFS, 'zfs list -t snapshot' also shows those that Proxmox VE does not list."
+        ),
     ),
     (r"snapshot feature is not available", SnapshotImpossible, "the guest's storage does not support snapshots."),
     (r"(?:CT|VM) \d+ already running", GuestRunning, "the guest is already running."),

@@ -212,6 +212,8 @@ class Report:
             if name in votes:
                 body["votes"] = votes[name]
             body |= self._cached(cache, sections.NODE, Subject(name))
+            if cache.was_tried(sections.ZFS_SNAPSHOTS, Subject(name)):  # only on a node with ZFS
+                body |= self._cached(cache, [sections.ZFS_SNAPSHOTS], Subject(name))
             fitted = self._fit(NodeReport, body, f"node/{name}")
             if fitted is not None and self._delta.changed(f"node/{name}", fitted):
                 self.values["nodes"].append(fitted)

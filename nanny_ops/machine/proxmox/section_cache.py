@@ -104,6 +104,10 @@ class SectionCache:
         entry = self._entries.get((section.name, subject.name))
         return entry is not None and bool(entry.value)
 
+    def was_tried(self, section: Section, subject: Subject) -> bool:
+        """Return whether a reading has ended, with data or with an error."""
+        return (section.name, subject.name) in self._entries
+
     def forget(self, section: Section, subject: str) -> None:
         """Read a section again in the next cycle; the old data is used until then."""
         key = (section.name, subject)

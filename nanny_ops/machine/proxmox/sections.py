@@ -12,7 +12,7 @@ from math import inf
 from typing import Any
 
 from nanny_ops.errors import GuestAgentForbids, GuestAgentOff, GuestAgentSilent, GuestStopped, ProxmoxError
-from nanny_ops.machine.proxmox import cluster, guest, node, usage
+from nanny_ops.machine.proxmox import cluster, guest, node, usage, zfs
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.pve_access import privilege_names
@@ -102,6 +102,10 @@ def _storages(get: Get, subject: Subject) -> dict[str, Any]:
     return found
 
 
+def _zfs_snapshots(get: Get, subject: Subject) -> dict[str, Any]:
+    return {"zfs_snapshot_series": zfs.series_by_guest(get("storage") or [], subject.now())}
+
+
 def _replication(get: Get, subject: Subject) -> dict[str, Any]:
     return {str(vmid): jobs for vmid, jobs in guest.replications(get(f"{subject.path}/replication") or []).items()}
 
@@ -163,6 +167,9 @@ AUDIT = ("Sys.Audit",)
 
 #: Also used for the cluster's ID.
 CERTIFICATES = Section("node.certificates", 6 * HOUR, _request("certificates/info", node.certificates))
+STORAGES = Section("node.storages", HOUR, _storages, "/nodes/{node}", AUDIT)
+#: Only root on the node itself can read it, so it is left to the helper.
+ZFS_SNAPSHOTS = Section("node.zfs_snapshots", HOUR, _zfs_snapshots, "/storage", ("Datastore.Audit",))
 NODE: tuple[Section, ...] = (
     CERTIFICATES,
     Section("node.subscription", DAY, _request("subscription", node.subscription)),
@@ -171,7 +178,7 @@ NODE: tuple[Section, ...] = (
     Section("node.services", QUARTER, _request("services", node.services), "/nodes/{node}", AUDIT),
     Section("node.disks", 6 * HOUR, _request("disks/list", node.disks), "/nodes/{node}", AUDIT),
     Section("node.zfs", HOUR, _request("disks/zfs", node.zfs), "/", AUDIT),
-    Section("node.storages", HOUR, _storages, "/nodes/{node}", AUDIT),
+    STORAGES,
     Section("node.clock", HOUR, _clock, "/nodes/{node}", AUDIT),
 )
 #: Read once per node, reported with its guests.

@@ -1,15 +1,18 @@
 """Create, list, remove and roll back to snapshots with the nanny-ops prefix; others are never changed."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
 from nanny_ops.errors import ProxmoxError, SnapshotImpossible, SnapshotInTheWay, TaskFailed, ValidationFailed
+from nanny_ops.machine.proxmox import zfs
 from nanny_ops.machine.proxmox.power import Guest, await_idle
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace, TaskEnd, Upid, follow
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.snapshot import PREFIX
+from nanny_ops.protocol.text.plural import first_of
 
 #: Time limits in seconds of the task, and of the wait for the guest's locks afterwards. Proxmox VE itself allows an
 #: hour for the snapshot of a qcow2 file.
@@ -17,6 +20,8 @@ SECONDS = 3600.0
 IDLE = 120.0
 #: Maximum length of a name and of a description in Proxmox VE.
 MAX_NAME, MAX_DESCRIPTION = 40, 8192
+#: Snapshots, and commands to remove them, that the refusal of a rollback names.
+NAMED = 4
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{1,39}")
 _MISSING = re.compile(r"snapshot '[^']*' does not exist")
 
@@ -87,7 +92,7 @@ def begin_rollback(api: Api, guest: Guest, name: str) -> Upid:
 def check_newest(api: Api, guest: Guest, name: str) -> None:
     """Raise SnapshotInTheWay if there are newer snapshots and a storage only allows a rollback to the newest.
 
-    If that cannot be read, or Proxmox VE does not list a snapshot, the task itself fails.
+    That includes the snapshots of ZFS that Proxmox VE does not list. If they cannot be read, the task itself fails.
     """
     listed = list_snapshots(api, guest)
     created = next((snapshot.made for snapshot in listed if snapshot.name == name), None)
@@ -96,14 +101,45 @@ def check_newest(api: Api, guest: Guest, name: str) -> None:
         for snapshot in listed
         if created is not None and (snapshot.made > created or snapshot.parent == name)
     ]
+    program = "pct" if guest.kind == "lxc" else "qm"
+    said, commands = [], []
     if newer and (storages := _newest_only(api, guest, name)):
-        program = "pct" if guest.kind == "lxc" else "qm"
-        first, then = f"{program} delsnapshot {guest.vmid} {newer[-1]}", f"{program} rollback {guest.vmid} {name}"
-        raise SnapshotInTheWay(
+        said.append(
             f"Storage {', '.join(storages)} can only be rolled back to the newest snapshot, but {', '.join(newer)} "
-            f"came after {name}. Remove each ('{first}'), then '{then}'.",
-            newer=newer,
+            f"came after {name}."
         )
+        commands.append(f"'{program} delsnapshot {guest.vmid} {newer[-1]}'")
+    unlisted = _unlisted_newer(api, guest, name, {snapshot.name for snapshot in listed})
+    foreign = list(dict.fromkeys(other for names in unlisted.values() for other in names))
+    if foreign:
+        said.append(
+            f"ZFS can only be rolled back to its newest snapshot, and has newer ones than {name} that Proxmox VE does "
+            f"not list: {first_of(foreign, NAMED)}. nanny-ops removes no snapshot of another tool; pause that tool."
+        )
+        commands += [_destroy_command(dataset, names) for dataset, names in unlisted.items()]
+    if said:
+        remedy = f"Remove each ({first_of(commands, NAMED)}), then '{program} rollback {guest.vmid} {name}'."
+        raise SnapshotInTheWay(" ".join([*said, remedy]), newer=[*newer, *foreign])
+
+
+def _unlisted_newer(api: Api, guest: Guest, name: str, listed: Collection[str]) -> dict[str, list[str]]:
+    """Return by dataset the newer snapshots that only ZFS knows, as far as they can be read."""
+    pools = {storage: pool for storage, row in storage_options(api).items() if (pool := zfs.pool_of(row))}
+    if not pools:
+        return {}
+    found = {}
+    with suppress(ProxmoxError):  # a rollback that may work is tried
+        for disk in disks_of(guest, api.get(f"{guest.path}/snapshot/{name}/config") or {}):
+            if pool := pools.get(disk.partition(":")[0]):
+                dataset = zfs.dataset_of(pool, disk)
+                found[dataset] = [other for other in zfs.newer_than(dataset, name) if other not in listed]
+    return {dataset: names for dataset, names in found.items() if names}
+
+
+def _destroy_command(dataset: str, names: Sequence[str]) -> str:
+    """Return the command for the admin that removes snapshots; ``first%last`` means these two and all between."""
+    chosen = names[0] if len(names) == 1 else f"{names[0]}%{names[-1]}"
+    return f"'zfs destroy {dataset}@{chosen}'"
 
 
 def _newest_only(api: Api, guest: Guest, name: str) -> list[str]:

@@ -1,13 +1,14 @@
 """What Proxmox VE must offer for a guest's next release: a snapshot, nesting, and nodes that can start it."""
 
 import re
+import time
 from collections.abc import Iterator
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.procedure import preflight
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.proxmox import ha, node, snapshot
+from nanny_ops.machine.proxmox import ha, node, snapshot, zfs
 from nanny_ops.machine.release.check import found
 from nanny_ops.protocol.readiness import Check, Level
 
@@ -35,6 +36,8 @@ def _checks(pve: PveGuest, release: tuple[str, str], *, has_systemd: bool) -> It
     if not snapshot.possible(pve.api, guest):
         text = f"No snapshot is possible, so a failed upgrade could not be rolled back.{preflight.why_no_snapshot(pve)}"
         yield found("no-snapshot", "blocker", text, "Move the guest to a storage with snapshots, or make a backup.")
+    else:
+        yield from _other_snapshots(pve)
     if guest.kind != "lxc":
         return
     features = str(pve.api.get(f"{guest.path}/config").get("features") or "")
@@ -46,6 +49,24 @@ def _checks(pve: PveGuest, release: tuple[str, str], *, has_systemd: bool) -> It
         moves_by_itself = ha.manages(pve.status())
         for name in sorted(str(row["node"]) for row in pve.api.get("nodes")):
             yield from _node(pve, name, release, matters=name == pve.node or moves_by_itself)
+
+
+def _other_snapshots(pve: PveGuest) -> Iterator[Check]:
+    """Yield a finding if another tool's next snapshot of ZFS would close the way back."""
+    options, guest = snapshot.storage_options(pve.api), pve.find()
+    if not any(map(zfs.pool_of, options.values())):
+        return
+    used = snapshot.storages_of(guest, pve.api.get(f"{guest.path}/config"))
+    try:
+        series = zfs.series_by_guest([options[name] for name in used if name in options], time.time())
+    except ProxmoxError as error:
+        yield found("other-snapshots", "attention", error.message, "Run 'zfs list -t snapshot' on the node.")
+        return
+    if patterns := series.get(str(pve.vmid)):
+        text = f"Another tool makes ZFS snapshots of its disks ({', '.join(patterns)}); the next prevents a rollback."
+        yield found(
+            "other-snapshots", "attention", text, "Exclude its disks in that tool while you may want to go back."
+        )
 
 
 def _node(pve: PveGuest, name: str, release: tuple[str, str], *, matters: bool) -> Iterator[Check]:

@@ -80,3 +80,5 @@ class NodeFacts:
     storage_setups: Annotated[list[StorageSetup], MaxLen(1024)] | None = None
     #: Whether vzdump has a ``tmpdir`` for its temporary copies.
     vzdump_tmpdir: bool | None = None
+    #: By VMID, the patterns of the ZFS snapshots that other tools keep making of a guest's disks.
+    zfs_snapshot_series: dict[str, list[Word]] | None = None

@@ -1,6 +1,6 @@
 """The room that a snapshot or backup needs, and when it stalls its guest: the rules of the job and its forecast."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any
 
@@ -12,6 +12,8 @@ from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, disk_siz
 RESERVE, MAX_RESERVE = 0.02, 50 * 1024**3
 #: Bytes of qcow2 files from which a snapshot is taken to stall its VM, by type of storage. These are estimates.
 STALLS_FROM = dict.fromkeys(("nfs", "cifs", "glusterfs"), 50 * 1024**3) | {"dir": 200 * 1024**3}
+#: The most series of snapshots by other tools that are reported for a guest.
+MAX_SERIES = 5
 _ZFS = frozenset({"zfspool", "zfs"})
 #: File systems on which vzdump puts its temporary copy beside the archive; on others it uses /var/tmp.
 _TAKES_COPY = frozenset({"ext3", "ext4", "xfs", "reiserfs", "nfs", "nfs4"})
@@ -60,6 +62,14 @@ class StorageSetup:
 def snapshot_reserve(total: int) -> int:
     """Return the free bytes that a storage of this size needs for a snapshot, beside what that claims."""
     return max(MIN_FREE_BYTES, min(MAX_RESERVE, int(total * RESERVE)))
+
+
+def series_warning(patterns: Sequence[str]) -> str:
+    """Return what it means for a guest that another tool makes ZFS snapshots with such names."""
+    return (
+        f"Another tool makes ZFS snapshots of its disks ({', '.join(patterns[:MAX_SERIES])}). After the next one it "
+        "cannot be rolled back until you remove that; exclude its disks in the tool, or pause the tool for the patch."
+    )
 
 
 def is_copied_first(guest_kind: str, status: str, storage_types: Iterable[str]) -> bool:

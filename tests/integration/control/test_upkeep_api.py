@@ -118,7 +118,7 @@ def test_an_update_from_a_third_party_does_not_hide_the_security_fixes(guest: Gu
     assert guest.metrics()["nanny_security_updates_pending"] == 1
     exposed = guest.operator.get("/api/upkeep", params={"security": "true", "limit": 500}).json()["items"]
     assert row["guest_id"] in {item["guest_id"] for item in exposed}
-    guests = guest.operator.get("/api/guests", params={"limit": 500}).json()["items"]
+    guests = guest.operator.get("/api/proxmox/guests", params={"limit": 500}).json()["items"]
     (listed,) = [item for item in guests if item["name"] == guest.name]
     assert waiting(listed["upkeep"]) == "2 (at least 1 security)"
 

@@ -1,6 +1,7 @@
 """A daemon whose token only audits gets backups and guest agents from its helper, against the lab's API."""
 
 import os
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,7 +13,7 @@ from nanny_ops.errors import HelperAway
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Grant, Token, User
-from nanny_ops.lab.pve.state.storage import Volume
+from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.machine.dispatch.perform import perform
 from nanny_ops.machine.dispatch.perform_step import perform_details
 from nanny_ops.machine.interface.verbs import (
@@ -30,6 +31,7 @@ from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.machine.proxmox.sections import HOUR
 from nanny_ops.protocol.pve.pve_access import FOR_JOBS, privilege_names
+from tests.fakes.zfs import Zfs
 
 pytestmark = pytest.mark.process
 
@@ -132,3 +134,13 @@ def test_an_auditor_finds_the_lease_of_the_tagged_container(node: Node) -> None:
     assert perform(find, jobs_dir=node.state_dir).by_vmid == {own.vmid: ["192.0.2.77"]}
     cluster.power.stop(cluster.guests[own.vmid])
     assert perform(find, jobs_dir=node.state_dir).by_vmid == {own.vmid: []}
+
+
+def test_on_zfs_the_helper_also_finds_the_snapshots_of_other_tools(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    node.give_job_token()
+    node.lab.cluster.storages["tank"] = Storage("tank", "zfspool", "", ("images",), options={"pool": "rpool/data"})
+    zfs = Zfs(node.state_dir / "bin", monkeypatch)
+    zfs.snapshot(f"rpool/data/vm-{node.vm.vmid}-disk-0", "autosnap_2027-01-30_03:00:01_hourly", at=time.time())
+    reading = node.read()
+    assert reading.values["nodes"][0]["zfs_snapshot_series"] == {str(node.vm.vmid): ["autosnap_*"]}
+    assert (reading.problems, node.of_vm(reading)["backup"]["found"], len(node.asked)) == ([], True, 1)

@@ -225,6 +225,15 @@ def test_a_thick_pool_needs_room_for_the_disks_of_a_vm(
     assert (target.protection, "less than the 1030 GiB" in target.protection_gap) == (protection, protection == "none")
 
 
+def test_the_forecast_warns_of_a_tool_whose_zfs_snapshots_would_prevent_the_rollback(node: ScheduledFleet) -> None:
+    set_up(node, {"storage": "pool", "type": "zfspool", "sparse": 1}, zfs_snapshot_series={"100": ["autosnap_*"]})
+    for name in ("web1", "web2"):
+        make_vm(node, name, "pool:vm-disk-0,size=6G")
+    node.add(policy=PREFER)
+    (warning,) = warnings(node)
+    assert warning.startswith("web1: Another tool makes ZFS snapshots of its disks (autosnap_*). After the next one")
+
+
 def test_the_snapshots_of_the_other_guests_count_on_a_thick_pool(node: ScheduledFleet) -> None:
     set_up(node, {"storage": "pool", "type": "zfspool"})
     for name in ("web1", "web2"):

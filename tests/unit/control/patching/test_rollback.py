@@ -99,6 +99,16 @@ def test_newer_snapshots_on_zfs_or_a_volume_chain_are_named(
     assert ["First remove mine in" in text for text in fleet.get(preview).json()["warnings"]] == [True] * warnings
 
 
+def test_a_tool_that_makes_zfs_snapshots_is_named(fleet: TestClient, preview: str, now: datetime) -> None:
+    body = {"rootfs": "tank:subvol-100-disk-0,size=4G", "snapshots": [{"name": "nanny-1", "at": 5}]}
+    change(fleet, lambda tx: inventory_store.mark_guests(tx, ["guest-100"], body=body))
+    facts = {"storage_setups": [{"name": "tank", "type": "zfspool"}], "zfs_snapshot_series": {"100": ["autosnap_*"]}}
+    node = proxmox_store.Node("n", TEAM, "c1", "c1", "pve1", "", 1, "9.0", facts, "a1", now, now)
+    change(fleet, lambda tx: proxmox_store.put(tx, node, known=False))
+    (warning,) = fleet.get(preview).json()["warnings"]
+    assert "(autosnap_*). If one is newer than nanny-1" in warning
+
+
 def test_the_guest_of_the_control_plane_is_left_alone(fleet: TestClient, preview: str) -> None:
     change(fleet, lambda tx: inventory_store.mark_guests(tx, ["guest-100"], tags="nanny-ops"))
     assert "control plane runs in guest 100" in refusal(fleet, preview)
