@@ -90,6 +90,8 @@ class GuestUpkeep:
     state: UpkeepState
     pending: int | None
     security: int | None
+    #: Pending updates whose repository does not mark security fixes; if there are any, ``security`` is a minimum.
+    unrated: int = 0
     restart_required: bool | None
     looked_at: str | None
 

@@ -40,6 +40,8 @@ class HostRow:
     upkeep: UpkeepState
     pending: int | None
     security: int | None
+    #: Pending updates whose repository does not mark security fixes; if there are any, ``security`` is a minimum.
+    unrated: int = 0
     restart_required: bool | None
     #: All further data about it.
     facts: dict[str, Any] = field(default_factory=dict)
