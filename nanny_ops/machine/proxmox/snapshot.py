@@ -130,8 +130,8 @@ def _unlisted_newer(api: Api, guest: Guest, name: str, listed: Collection[str]) 
     found = {}
     with suppress(ProxmoxError):  # a rollback that may work is tried
         for disk in disks_of(guest, api.get(f"{guest.path}/snapshot/{name}/config") or {}):
-            if pool := pools.get(disk.partition(":")[0]):
-                dataset = zfs.dataset_of(pool, disk)
+            if (storage := disk.partition(":")[0]) in pools:
+                dataset = zfs.dataset_of(pools[storage], disk)
                 found[dataset] = [other for other in zfs.newer_than(dataset, name) if other not in listed]
     return {dataset: names for dataset, names in found.items() if names}
 
