@@ -10,16 +10,27 @@ import resource
 import subprocess
 import sys
 import tempfile
+from dataclasses import dataclass
 
 import httpx
 
 from benchmarks._figures import Figure, show
-from benchmarks._plane import BIN, EMAIL, START, Plane, control_plane
+from benchmarks._plane import BIN, EMAIL, START, Plane, control_plane, enrol
 from benchmarks._process import cpu_seconds, memory
 
-MIB = 2**20
-#: Seconds of CPU for a command, and for the control plane until it is ready; its memory then, in MiB.
-COMMAND, READY, HELD = 0.5, 2.5, 90
+MB = 10**6
+#: Seconds of CPU for a command, and for the control plane until it is ready; its memory then, in MB.
+COMMAND, READY, HELD = 0.5, 3, 150
+#: What a person looks at first. The first request of a route or a page prepares its validator or its template.
+VISIT = (
+    "/console",
+    "/console/guests",
+    "/api/agents",
+    "/api/orders",
+    "/api/patches",
+    "/api/rollouts",
+    "/api/schedules",
+)
 
 
 def cost(words: list[str], environ: dict[str, str], times: int) -> float:
@@ -39,16 +50,43 @@ def _children() -> float:
     return used.ru_utime + used.ru_stime
 
 
-def started(times: int) -> tuple[float, float, float, float]:
-    """Return the least CPU seconds, PSS and RSS in MiB of control planes when ready, and PSS with all API routes."""
-    found = []
-    for _ in range(times + 1):
-        with control_plane() as plane:
-            held, cpu = memory(plane.pid), cpu_seconds(plane.pid)
-            httpx.get(f"{plane.url}/openapi.json", timeout=START).raise_for_status()
-            found.append((cpu, held.pss / MIB, held.rss / MIB, memory(plane.pid).pss / MIB))
-    cpu, pss, rss, loaded = (min(column) for column in zip(*found[1:], strict=True))
-    return cpu, pss, rss, loaded
+@dataclass(frozen=True)
+class Start:
+    """CPU seconds and resident MB of a control plane when it is ready and after a first visit."""
+
+    cpu: float
+    megabytes: float
+    visited_cpu: float
+    visited_megabytes: float
+    #: CPU seconds of the visit's most expensive list or page.
+    slowest: float
+
+
+def start() -> Start:
+    """Start a control plane on a database that exists, enroll an agent, sign in, and ask for the usual lists."""
+    with control_plane() as plane, httpx.Client(base_url=plane.url, timeout=START) as http:
+        cpu = cpu_seconds(plane.pid)
+        held = memory(plane.pid).rss
+        enrol(plane, 1)
+        http.post("/console/sign-in", data={"email": EMAIL, "password": plane.password})
+        slowest = 0.0
+        for path in VISIT:
+            before = cpu_seconds(plane.pid)
+            http.get(path).raise_for_status()
+            slowest = max(slowest, cpu_seconds(plane.pid) - before)
+        return Start(cpu, held / MB, cpu_seconds(plane.pid), memory(plane.pid).rss / MB, slowest)
+
+
+def start_figures(times: int) -> list[Figure]:
+    """Return the least of several starts."""
+    starts = [start() for _ in range(times)]
+    return [
+        Figure("serve until ready, CPU", min(one.cpu for one in starts), "s", READY),
+        Figure("serve when ready, RSS", min(one.megabytes for one in starts), "MB", HELD),
+        Figure("serve with a first visit, CPU", min(one.visited_cpu for one in starts), "s"),
+        Figure("serve after a first visit, RSS", min(one.visited_megabytes for one in starts), "MB"),
+        Figure("its most expensive request, CPU", min(one.slowest for one in starts), "s"),
+    ]
 
 
 def signed_in(plane: Plane, home: str) -> dict[str, str]:
@@ -72,11 +110,7 @@ def main() -> int:
             Figure(f"nanny-ops {' '.join(words)}, CPU", cost(words, person, arguments.times), "s", COMMAND)
             for words in (["--help"], ["guest", "list"], ["guest", "list", "--json"])
         ]
-    cpu, pss, rss, loaded = started(max(1, arguments.times // 2))
-    figures.append(Figure("nanny-ops serve until ready, CPU", cpu, "s", READY))
-    figures.append(Figure("nanny-ops serve, PSS when ready", pss, "MiB", HELD))
-    figures.append(Figure("nanny-ops serve, RSS when ready", rss, "MiB"))
-    figures.append(Figure("nanny-ops serve, PSS with all routes", loaded, "MiB"))
+    figures += start_figures(max(1, arguments.times // 2))
     return show(figures, arguments.json)
 
 

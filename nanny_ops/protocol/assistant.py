@@ -1,7 +1,9 @@
 """The assistant's tools, and the results of the five steps of a run."""
 
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Any, ClassVar, Literal
+
+from nanny_ops.protocol.answer import BUILT_ON_USE
 
 Risk = Literal["low", "medium", "high"]
 ActionKind = Literal["patch_dry_run", "patch_apply", "reboot", "investigation", "proxmox_config", "manual"]
@@ -82,6 +84,8 @@ class ActionOutcome:
 @dataclass(frozen=True, kw_only=True)
 class ToolResult:
     """A tool's answer. ``rows`` has the first of ``total`` rows; ``sources`` are API paths with the same data."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     status: Literal["ok", "insufficient_data", "error"] = "ok"
     summary: str

@@ -1,8 +1,9 @@
 """The CVE report: which vulnerabilities hosts and guests had in a period, and what became of each."""
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import ClassVar, Literal
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.cve import Coverage, Severity
 
 #: What had become of a vulnerability at the end of the period. Only the last three are proof that it is closed.
@@ -94,6 +95,8 @@ class CveReportSummary:
 @dataclass(frozen=True, kw_only=True)
 class CveReport:
     """All holes that were open at some time of a period, the most urgent first."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     summary: CveReportSummary
     records: list[CveRecord]

@@ -1,10 +1,11 @@
 """Orders to investigate problems of a machine, and the chat completions that carry their turns."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, Scope, StepResults
 from nanny_ops.protocol.operation import Claim
 
@@ -148,6 +149,8 @@ class ProposedAction:
 @dataclass(frozen=True, kw_only=True)
 class Investigation:
     """An investigation; ``resolution`` is the cause and the plan of ``diagnosis`` as text."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     agent_id: str

@@ -1,11 +1,12 @@
 """Maintenance of Proxmox VE nodes: one after the other is drained, patched, rebooted and given its guests back."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol import drain, reboot
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Word
@@ -123,6 +124,8 @@ class MaintenanceNode:
 @dataclass(frozen=True, kw_only=True)
 class Maintenance:
     """A maintenance; ``status`` and ``outcome`` are those of its order."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     team_id: str

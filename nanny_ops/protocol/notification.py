@@ -5,6 +5,8 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from annotated_types import MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
+
 NotificationRule = Literal["failures", "changes", "digest", "all", "cves-weekly", "cves-monthly"]
 Severity = Literal["info", "success", "warning", "failure"]
 DeliveryStatus = Literal["pending", "sent", "failed"]
@@ -47,6 +49,8 @@ class NotificationChange:
 @dataclass(frozen=True, kw_only=True)
 class NotificationTarget:
     """A target. ``address`` is a webhook's origin or the name of a service; the URL is never shown."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     team_id: str

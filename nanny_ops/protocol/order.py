@@ -1,10 +1,11 @@
 """Orders of every kind, as people and agents see them."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Any
+from typing import Annotated, Any, ClassVar
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -69,6 +70,8 @@ class OrderResultAnswer:
 @dataclass(frozen=True, kw_only=True)
 class Order:
     """An order of any kind; ``spec`` is the request and ``result`` the result, both in the form of its kind."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     kind: str

@@ -1,10 +1,11 @@
 """Exceptions that hold packages back."""
 
 from dataclasses import dataclass, field
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 from annotated_types import MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.patch_order import HoldScope
 
 #: Days of a proposed hold. It holds the package and not one version, so it must end before the next fix is long due.
@@ -47,6 +48,8 @@ class PackageException:
     After a change ``reaches`` counts the waiting orders that it affects, and ``unreached`` lists the running ones that
     it does not.
     """
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     package: str

@@ -1,10 +1,11 @@
 """Patch orders, their results, and patch scripts."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Claim
@@ -175,6 +176,8 @@ class PatchOperation(PatchOptions):
 
     Lists of orders have null for ``package_list``; ``package_count`` is its length, null before there is a result.
     """
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     agent_id: str

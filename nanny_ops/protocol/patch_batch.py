@@ -1,10 +1,11 @@
 """Batches of patch orders: selection of targets, placed orders and skipped targets."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -93,6 +94,8 @@ class PatchBatch:
 
     ``summary`` counts ended orders by outcome and open ones by status. ``waiting`` lists what orders wait for.
     """
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     dry: bool

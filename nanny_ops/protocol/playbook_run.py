@@ -2,10 +2,11 @@
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.playbook import Origin
 
@@ -97,6 +98,8 @@ class PlaybookRun:
     counts the stored events, ``left_out`` those beyond the maximum. ``excluded`` lists hosts that must not be
     contacted, such as machines of a lab, with the reason.
     """
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     playbook: str

@@ -1,10 +1,11 @@
 """Removal of snapshots that nanny-ops created, with one order for each guest."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.application import MAX_SERVICES, Digest
 from nanny_ops.protocol.operation import Claim
 
@@ -123,6 +124,8 @@ class KeptSnapshot:
 @dataclass(frozen=True, kw_only=True)
 class Pruning:
     """The response to a request: one order for each guest, and the snapshots that are kept despite their age."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     dry: bool
     keep: int | None

@@ -2,10 +2,11 @@
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.order import Order, OrderResult
 
 #: Seconds that a check may take; it downloads the indexes of the next release.
@@ -178,6 +179,8 @@ class ReadinessRow:
 @dataclass(frozen=True, kw_only=True)
 class FleetCheck:
     """The checks of all hosts and guests that may have a next release; ``skipped`` says which get none, and why."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     orders: list[Order]
     skipped: list[str]

@@ -1,10 +1,11 @@
 """Reboots: ordered by users, acknowledged by the agent, completed by proof that the target has restarted."""
 
 from dataclasses import dataclass
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.operation import Claim
 
 #: Seconds from the acknowledgement until the target must have restarted: default, minimum and maximum.
@@ -87,6 +88,8 @@ class RebootAnswer:
 @dataclass(frozen=True, kw_only=True)
 class Reboot:
     """A reboot order; ``reason`` is the user's reason for it, ``explanation`` explains its status."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     agent_id: str

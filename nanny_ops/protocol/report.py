@@ -3,7 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from textwrap import fill
+from typing import ClassVar
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import TargetVerdict, Tone
@@ -87,6 +89,8 @@ class ReportSummary:
 @dataclass(frozen=True, kw_only=True)
 class WorkReport(ReportSummary):
     """A report. Its texts have local times; what they call pending is pending now."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     title: str
     severity: Severity

@@ -1,10 +1,11 @@
 """Rollouts: patches and reboots of many targets, ring by ring."""
 
 from dataclasses import asdict, dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
 from nanny_ops.protocol.patch_order import UntestedRule
@@ -223,6 +224,8 @@ class PlannedRing:
 class RolloutPlan:
     """A plan; ``hash`` covers terms, window, targets, packages, reboots and protection, but no ages or estimates."""
 
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
+
     hash: str
     request: RolloutRequest
     rings: list[PlannedRing]
@@ -311,6 +314,8 @@ class RingStatus:
 @dataclass(frozen=True, kw_only=True)
 class Rollout:
     """A rollout; ``status`` and ``outcome`` are those of its order, ``ring`` is the index of the current ring."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     team_id: str

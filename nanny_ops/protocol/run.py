@@ -1,10 +1,11 @@
 """Runs of the assistant: one for each question, with its events and the actions that it proposes."""
 
 from dataclasses import dataclass, field, fields
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from annotated_types import MaxLen, MinLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.assistant import Action, ActionOutcome, RunResults
 
 TOTAL_STEPS = len(fields(RunResults))
@@ -61,6 +62,8 @@ class PendingAction(Action):
 class RunProgress:
     """The status of a run; ``current_step`` counts finished and skipped steps."""
 
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
+
     run_id: str
     status: RunPhase
     current_step: int
@@ -75,6 +78,8 @@ class RunProgress:
 @dataclass(frozen=True, kw_only=True)
 class AgentAnswer:
     """An answer in Markdown, with the actions that it proposes."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     response: str
     agent: Literal["supervisor"] = "supervisor"
@@ -103,6 +108,8 @@ class AgentState:
 @dataclass(frozen=True, kw_only=True)
 class RunDetail:
     """A run with its whole state."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     run_id: str
     state: AgentState

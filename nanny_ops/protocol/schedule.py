@@ -1,10 +1,11 @@
 """Schedules: a rollout or node maintenance in each occurrence of a window."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen
 
+from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.window import MAX_DURATION, Description, Name, Occurrence, Time
@@ -69,6 +70,8 @@ class ScheduleRun:
 @dataclass(frozen=True, kw_only=True)
 class Schedule(ScheduleRequest):
     """A schedule; it is ``finished`` when its window will not open again. ``window`` is the window's name."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     window_id: str

@@ -9,11 +9,12 @@ import binascii
 import hashlib
 import re
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import MaxLen, MinLen
 
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.answer import BUILT_ON_USE
 
 ALGORITHM = "ed25519"
 #: Bytes of a public key and of a signature.
@@ -63,6 +64,8 @@ class ScriptSignature:
 @dataclass(frozen=True, kw_only=True)
 class ScriptSignatures:
     """The response to ``GET /api/patches/{script_id}/signature``: the control plane's signature and all others."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     algorithm: str
     key_id: str

@@ -1,9 +1,11 @@
 """User accounts and their roles. Responses never contain passwords."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import MaxLen, MinLen
+
+from nanny_ops.protocol.answer import BUILT_ON_USE
 
 Role = Literal["viewer", "operator", "admin"]
 Email = Annotated[str, MinLen(3), MaxLen(255)]
@@ -68,6 +70,8 @@ class LeftBehind:
 @dataclass(frozen=True, kw_only=True)
 class User:
     """An account with its ``roles`` by team ID. Admins of the installation are admins of every team."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     email: str

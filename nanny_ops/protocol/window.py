@@ -1,9 +1,11 @@
 """Windows: the times in which schedules and rollouts may change a fleet."""
 
 from dataclasses import dataclass, field
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 from annotated_types import Ge, Le, MaxLen, MinLen
+
+from nanny_ops.protocol.answer import BUILT_ON_USE
 
 Name = Annotated[str, MinLen(1), MaxLen(64)]
 Description = Annotated[str, MaxLen(1024)]
@@ -90,6 +92,8 @@ class Occurrence:
 @dataclass(frozen=True, kw_only=True)
 class Window(WindowRequest):
     """A window with the occurrence that is open and the next that is not suppressed."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     current: Occurrence | None

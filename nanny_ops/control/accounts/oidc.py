@@ -1,6 +1,7 @@
 """OpenID Connect client: the authorization code flow with state, nonce and PKCE.
 
-The provider's metadata and keys are read at each sign-in, so that a key rotation needs no restart.
+The provider's metadata and keys are read at each sign-in, so that a key rotation needs no restart. Authlib is
+loaded at the first one, since most installations have no provider.
 """
 
 import secrets
@@ -13,9 +14,6 @@ from typing import Any
 from urllib.parse import quote, urlsplit
 
 import msgspec
-from authlib.oauth2.rfc6749.parameters import prepare_grant_uri
-from authlib.oauth2.rfc7636 import create_s256_code_challenge
-from authlib.oidc.core import CodeIDToken
 from joserfc import jwt
 from joserfc.errors import JoseError
 from joserfc.jwk import KeySet
@@ -75,6 +73,9 @@ async def discover(settings: Settings, seconds: float = remote_json.TIMEOUT) -> 
 
 async def authorization_url(settings: Settings, attempt: Attempt) -> str:
     """Return the URL of the provider's sign-in page. Raises what :func:`discover` raises."""
+    from authlib.oauth2.rfc6749.parameters import prepare_grant_uri
+    from authlib.oauth2.rfc7636 import create_s256_code_challenge
+
     return prepare_grant_uri(
         (await discover(settings)).authorization_endpoint,
         settings.oidc_client_id,
@@ -109,6 +110,8 @@ async def identify(settings: Settings, attempt: Attempt, code: str, now: datetim
 
 def verify(tokens: dict[str, Any], keys: Any, issuer: str, client_id: str, nonce: str, now: datetime) -> dict[str, Any]:
     """Check signature, issuer, audience, age and nonce of the ID token; return its claims. Raises ServiceFailed."""
+    from authlib.oidc.core import CodeIDToken
+
     expected = {"nonce": nonce, "client_id": client_id, "access_token": tokens.get("access_token")}
     try:
         registry = JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)

@@ -7,10 +7,9 @@ from collections import Counter
 from functools import cache
 from itertools import pairwise
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from fastapi import Response
-from markdown_it import MarkdownIt
-from markdown_it.token import Token
 from markupsafe import Markup
 
 import nanny_ops
@@ -19,10 +18,12 @@ from nanny_ops.control.console.navigation import manual_url
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.errors import NotFound
 
+if TYPE_CHECKING:
+    from markdown_it.token import Token
+
 router = make_router("/console/manual")
 INDEX = "README.md"
 IMAGES = {".webp": "image/webp", ".png": "image/png"}
-_PARSER = MarkdownIt("js-default")
 _TITLE = re.compile(r"^# (.*)", re.MULTILINE)
 _COMMENT = re.compile(r"^<!--.*-->$", re.MULTILINE)
 #: What scrolls sideways must be reachable with the keyboard.
@@ -54,7 +55,10 @@ def titles() -> dict[str, str]:
 @cache
 def to_html(name: str) -> Markup:
     """Return a page without its title, with the anchors that GitHub gives to its headings."""
-    tokens = _PARSER.parse(_COMMENT.sub("", files()[name].read_text("utf-8")))
+    from markdown_it import MarkdownIt  # only for those who read the manual here
+
+    parser = MarkdownIt("js-default")
+    tokens = parser.parse(_COMMENT.sub("", files()[name].read_text("utf-8")))
     seen: Counter[str] = Counter()
     for token, content in pairwise(tokens):
         token.attrs.pop("style", None)  # the Content-Security-Policy forbids it
@@ -65,13 +69,13 @@ def to_html(name: str) -> Markup:
             seen[anchor] += 1
         _resolve_links(content.children or [], posixpath.dirname(name))
     body = tokens[3:] if tokens and tokens[0].tag == "h1" else tokens
-    html: str = _PARSER.renderer.render(body, _PARSER.options, {})
+    html: str = parser.renderer.render(body, parser.options, {})
     for plain, scrolling in _SCROLLING.items():
         html = html.replace(plain, scrolling)
     return Markup(html)  # noqa: S704  the parser escapes all text
 
 
-def _resolve_links(tokens: list[Token], folder: str) -> None:
+def _resolve_links(tokens: "list[Token]", folder: str) -> None:
     """Point relative links to the console; a link to a file of the source, which is not served, becomes text."""
     is_served = True
     for token in tokens:

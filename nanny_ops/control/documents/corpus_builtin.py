@@ -7,6 +7,7 @@ import uuid
 from collections.abc import Collection, Iterable
 from datetime import datetime
 from functools import cache, partial
+from typing import TYPE_CHECKING
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
@@ -18,11 +19,12 @@ from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations.trigger import SCHEDULE
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import META, shipped_directory
-from nanny_ops.diagnosis.probes import PROBES
-from nanny_ops.diagnosis.rule import Rule, load_rules
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.timeline import plan_of, timeline_lines
 from nanny_ops.protocol.text.clock import stamp_optional
+
+if TYPE_CHECKING:
+    from nanny_ops.diagnosis.rule import Rule
 
 #: Investigations that one transaction indexes.
 BATCH_SIZE = 100
@@ -38,8 +40,10 @@ async def refresh(database: Database, teams: Collection[str], now: datetime) -> 
             await database.write(partial(_update, team_id=team_id, now=now))
 
 
-def runbook(rule: Rule) -> str:
+def runbook(rule: "Rule") -> str:
     """Return a rule as Markdown, with names in capitals for the values that an investigation fills in."""
+    from nanny_ops.diagnosis.probes import PROBES  # 70 modules, which the start does without
+
     name = " ".join(word.upper() if word in ACRONYMS else word for word in rule.name.split("-"))
     parts = [
         f"# {name[0].upper()}{name[1:]}",
@@ -86,6 +90,8 @@ def _list(label: str, items: Iterable[str]) -> str:
 
 @cache
 def _shipped() -> dict[str, list[Parsed]]:
+    from nanny_ops.diagnosis.rule import load_rules  # loads the probes
+
     folder = shipped_directory()
     playbooks = [
         f"# Playbook {file.name.removesuffix(META)}\n\n```yaml\n{file.read_text('utf-8')}```\n"

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Annotated, Any, Generic, TypeVar
 
 from fastapi import Depends, Query, Request, Response
-from pydantic import BaseModel
+from pydantic import BaseModel, ConfigDict
 
 from nanny_ops.control.http.page import Page
 
@@ -23,6 +23,8 @@ class Pagination(BaseModel):
 
 class Envelope(BaseModel, Generic[T]):
     """A page with its position."""
+
+    model_config = ConfigDict(defer_build=True)  # for the reason of protocol.answer.BUILT_ON_USE
 
     data: list[T]
     pagination: Pagination

@@ -6,7 +6,7 @@ from typing import Annotated, Generic, TypeVar
 from urllib.parse import quote, urlencode
 
 from fastapi import Depends, Query, Request, Response
-from pydantic import BaseModel
+from pydantic import BaseModel, ConfigDict
 
 T = TypeVar("T")
 #: The query parameter ``id`` of lists.
@@ -19,6 +19,8 @@ DEFAULT_LIMIT, MAX_LIMIT = 50, 500
 
 class Listed(BaseModel, Generic[T]):
     """A page; ``total`` counts the rows of all pages, and so does the header X-Total-Count."""
+
+    model_config = ConfigDict(defer_build=True)  # for the reason of protocol.answer.BUILT_ON_USE
 
     items: list[T]
     total: int

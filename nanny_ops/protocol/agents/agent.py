@@ -1,9 +1,11 @@
 """Agents in the API."""
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 from nanny_ops.protocol.agents.enrollment import AgentStatus
 from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.answer import BUILT_ON_USE
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,6 +31,8 @@ class BreakerState:
 @dataclass(frozen=True, kw_only=True)
 class Agent(AgentStatus):
     """An agent; ``cluster`` is the ID of its cluster, ``features`` lists its optional capabilities."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     platform_family: str
     os_type: str

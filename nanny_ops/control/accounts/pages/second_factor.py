@@ -4,7 +4,6 @@ from http import HTTPStatus
 from typing import Annotated
 from urllib.parse import urlencode
 
-import segno
 from fastapi import Form, Query, Request, Response
 from fastapi.responses import RedirectResponse
 
@@ -121,6 +120,8 @@ def _begin_again(target: str) -> Response:
 
 def _qr_code(text: str) -> dict[str, object]:
     """Return the width and the SVG path of a QR code. It is drawn in the page, so that the key is in no URL."""
+    import segno  # only for those who set up a second factor
+
     rows = list(segno.make_qr(text, error="M").matrix_iter(border=QUIET_ZONE))
     path = "".join(f"M{x} {y}h1v1h-1z" for y, row in enumerate(rows) for x, is_dark in enumerate(row) if is_dark)
     return {"width": len(rows), "path": path}

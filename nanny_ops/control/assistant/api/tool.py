@@ -6,7 +6,6 @@ from typing import Annotated, Any
 from fastapi import Body, Depends, Request
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.run_state import Context
 from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.turn import Question
@@ -32,23 +31,29 @@ REFUSED: dict[int | str, dict[str, Any]] = {
 
 @dataclass(frozen=True)
 class Toolbox:
-    """The tools as the sender of a request may use them."""
+    """The tools as the sender of a request may use them; they are loaded at the first such request."""
 
     request: Request
     person: Person
 
     async def tools(self) -> list[ToolInfo]:
         """Return all tools."""
+        from nanny_ops.control.assistant import registry
+
         return registry.describe()
 
     async def call(self, name: str, arguments: dict[str, Any]) -> ToolResult:
         """Call a tool. Raises NotFound, ValidationFailed, Conflict."""
+        from nanny_ops.control.assistant import registry
+
         control = state_of(self.request)
         context = Context(database=control.database, settings=control.settings, clock=control.clock, person=self.person)
         return await registry.read(context, name, arguments)
 
     async def propose(self, name: str, arguments: dict[str, Any]) -> AgentAnswer:
         """Start a run with one call in a new thread, and return its plan. Raises as :meth:`call`, and RateLimited."""
+        from nanny_ops.control.assistant import registry
+
         control = state_of(self.request)
         if registry.find(name).execute is None:
             raise ValidationFailed(f"{name} only reads; call it with POST {router.prefix}/{name}.")
