@@ -12,6 +12,7 @@
 #   many     a kind that is left out, since it has too many rows
 # The last row is "end" and a word that identifies the system. Without it the profile is incomplete.
 
+# gawk 5.2 crashes when a function gets an element that its array lacks, so each such argument is made a string.
 awk_profile='
 function hex(digits,    i, sum) {
     for (i = 1; i <= length(digits); i++) sum = 16 * sum + index("123456789ABCDEF", substr(digits, i, 1))
@@ -32,7 +33,7 @@ function add(kind, name, state, pid,    key) {
     key = kind " " word(name)
     if (!(key in states)) { keys[++count] = key; kinds[count] = kind; rows[kind]++ }
     states[key] = state
-    if (!(key in owners)) owners[key] = word(program[pid]) " " word(unit[pid])
+    if (!(key in owners)) owners[key] = word(program[pid] "") " " word(unit[pid] "")
 }
 function end_unit(    name, enabled, job, state) {
     name = has["Id"]; enabled = has["UnitFileState"] ~ /^enabled/; state = has["ActiveState"]
@@ -46,7 +47,7 @@ function end_unit(    name, enabled, job, state) {
         state = "on_demand"; idles[name] = has["Transient"] != "yes"
     } else state = state == "activating" ? "starting" : "running"
     if (state != "" && name ~ /\.timer$/) { if (state == "running") add("timer", name, state, 0) }
-    else if (state != "" && name != "" && name !~ incidental) add("service", name, state, has["MainPID"])
+    else if (state != "" && name != "" && name !~ incidental) add("service", name, state, has["MainPID"] "")
     if (state == "running" && enabled && name ~ /\.service$/ && name !~ incidental) print "boot " word(name)
     split("", has)
 }
@@ -56,7 +57,7 @@ function rank(pid) {
 }
 # Jobs, guests and the private sockets of logins do not last.
 function lasts(inode, local,    pid) {
-    pid = holder[inode]
+    pid = holder[inode] ""
     return !(unit[pid] in passing) && !(pid in of_guest) && !(local && (pid in of_session) && !(1 in of_session))
 }
 BEGIN {
@@ -88,13 +89,13 @@ file ~ /\.pid$/ && program[$1] != "" {
     if (!systemd && name !~ incidental) { unit[$1] = name; add("service", name, "running", $1) }
 }
 file ~ /postgresql\.conf$/ {
-    split(file, part, "/"); name = part[4] "/" part[5]; pid = running["postgresql/" part[4] "-" part[5]]
+    split(file, part, "/"); name = part[4] "/" part[5]; pid = running["postgresql/" part[4] "-" part[5]] ""
     if (sub(/^[ \t]*port[^0-9]*/, "") && pid != "") add("cluster", name, $0 + 0, pid)
     else if (!(("cluster " name) in states)) add("cluster", name, pid == "" ? "down" : 5432, pid)
 }
 file ~ /^net\/(tcp|udp)/ && $4 == (file ~ /tcp/ ? "0A" : "07") {
     split($2, part, ":"); host = address(part[1]); port = hex(part[2]); local = host ~ /^(127\.|::1$)/
-    name = substr(file, 5, 3) "/" port; pid = holder[$10]
+    name = substr(file, 5, 3) "/" port; pid = holder[$10] ""
     # The kernel and clients choose these ports by chance; then consoles, forwarded displays, an idle CUPS, NFS and Ceph.
     if (port >= 32768 && port <= 60999 || name ~ /^udp/ && (port > 1023 || port == 68 || port == 546 || port == 0)) next
     if (local && port >= 5900 && port < 6100 || unit[pid] ~ /^cups/ && idles[unit[pid]]) next
@@ -108,7 +109,7 @@ file == "net/unix" && $4 == "00010000" && lasts($7, 1) && !idles[unit[holder[$7]
     if (name !~ /^\/(run|var\/(lib|opt|www)|opt|srv|home)\/|^\/tmp\/([^\/]*\.sock|\.s\.PGSQL\.[0-9]+)$/) next
     if (name ~ /^\/run\/(user|systemd|udev|docker|containerd\/s|screen|credentials|nanny[^\/]*)\/|\/\.[^s]/) next
     # A long number is that of a process or a session.
-    if (name ~ /\.s\.PGSQL\./ || name !~ /[0-9][0-9][0-9]|[0-9][a-f]+[0-9]+[a-f]+[0-9]/) add("socket", name, "listening", holder[$7])
+    if (name ~ /\.s\.PGSQL\./ || name !~ /[0-9][0-9][0-9]|[0-9][a-f]+[0-9]+[a-f]+[0-9]/) add("socket", name, "listening", holder[$7] "")
 }
 END {
     for (i = 1; i <= count; i++) if (rows[kinds[i]] <= 400) print keys[i], states[keys[i]], owners[keys[i]]
@@ -133,7 +134,8 @@ list_profile() (
         [ $systemd = 0 ] || timeout 20 systemctl show --state=running,waiting,activating,reloading,failed \
             -p Id,Type,ActiveState,SubState,Result,UnitFileState,TriggeredBy,Transient,BusName,MainPID '*.service' '*.timer' || exit
         echo
-        timeout 10 ls -ln self/fd $folders
+        timeout 20 ls -ln self/fd $folders
+        [ $? -lt 124 ] || exit
         grep -s -H -E ' (0A|07|00010000) ' net/tcp net/tcp6 net/udp net/udp6 net/unix
         identity=''
         read -r identity <../etc/machine-id

@@ -9,6 +9,7 @@ from typing import Any
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.support.processes import TIME_LIMIT
+from tests.support.shells import path_for
 
 OPTIONS = Path(__file__).parents[2] / "golden/packages/options"
 #: How each program refuses an option that it does not have: its exit code, and its words.
@@ -73,7 +74,7 @@ class System:
         """Run a manager's script on this system."""
         script = self.case / f"{manager}.sh"
         script.write_bytes(assembled(script.name))
-        environment = {"PATH": f"{self.bin}:/usr/bin:/bin", "NANNY_ROOT": str(self.root), "NANNY_LOCK_PAUSE": "0"}
+        environment = {"PATH": f"{self.bin}:{path_for(shell)}", "NANNY_ROOT": str(self.root), "NANNY_LOCK_PAUSE": "0"}
         return run([*shell, str(script), *words], timeout=TIME_LIMIT, env=environment)
 
     @property

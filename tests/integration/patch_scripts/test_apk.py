@@ -6,10 +6,10 @@ import pytest
 
 from nanny_ops.machine.packages.note import read
 from tests.integration.patch_scripts.replay import System, compare, told
+from tests.support.shells import SHELLS
 
 PACKAGES = Path(__file__).parents[2] / "golden/packages"
 GOLDEN, APK_3 = PACKAGES / "apk-3.20", PACKAGES / "apk-3.23"
-SHELLS = [["busybox", "ash"], ["dash"], ["bash"]]
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""The apt script under dash and busybox ash, against executables that behave as apt's do."""
+"""The apt script under each shell and awk, against executables that behave as apt's do."""
 
 import json
 import os
@@ -17,6 +17,7 @@ from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.logic.package_list import parse
 from nanny_ops.protocol.patch_report import Interrupted, LockHolder
 from tests.support.processes import TIME_LIMIT
+from tests.support.shells import SHELLS, path_for
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "apt"
 WHOLE = assembled("apt.sh")
@@ -181,7 +182,7 @@ class Apt:
 
     def run(self, *arguments: str, path: str | None = None):
         environment = {
-            "PATH": path or f"{self.bin}:/usr/bin:/bin",
+            "PATH": path or f"{self.bin}:{path_for(self.shell)}",
             "NANNY_LOCK_PAUSE": "0",
             "NANNY_ROOT": f"{self.state}/root",
         }
@@ -211,12 +212,10 @@ def names(done) -> list[str]:
     return [package["name"] for package in listed(done)]
 
 
-@pytest.fixture(params=["dash", "busybox"])
+@pytest.fixture(params=SHELLS, ids=lambda shell: shell[0])
 def apt(request, tmp_path):
-    """Under both shells, for the ways through the script in which they could differ."""
-    program = shutil.which(request.param)
-    assert program is not None, f"install {request.param}: containers have it"
-    return Apt(tmp_path, [program] if request.param == "dash" else [program, "ash"])
+    """Under each shell and awk, for the ways through the script in which they could differ."""
+    return Apt(tmp_path, [shutil.which(request.param[0]) or request.param[0], *request.param[1:]])
 
 
 @pytest.fixture

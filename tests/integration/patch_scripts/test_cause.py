@@ -7,9 +7,9 @@ import pytest
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import FOLDER
 from tests.support.processes import TIME_LIMIT
+from tests.support.shells import SHELLS, path_for
 
 RECORDED = Path(__file__).parents[2] / "golden/packages/causes"
-SHELLS = [["busybox", "ash"], ["dash"], ["bash"]]
 #: By manager and case, words that the cause must hold.
 CAUSES = {
     "apk-2.14": {
@@ -117,7 +117,7 @@ SCRIPTS = {
 
 def said(shell: list[str], text: str, *words: str) -> list[str]:
     argv = [*shell, "-c", f'. "$0"; {text}', str(FOLDER / "cause.sh"), *words]
-    done = run(argv, timeout=TIME_LIMIT, env={"PATH": "/usr/bin:/bin", "LC_ALL": "C"}, cwd=RECORDED)
+    done = run(argv, timeout=TIME_LIMIT, env={"PATH": path_for(shell), "LC_ALL": "C"}, cwd=RECORDED)
     assert (done.exit_code, done.stderr) == (0, b"")
     return done.stdout.decode().splitlines()
 
@@ -135,9 +135,10 @@ def test_cause_extracts_the_root_error_from_recorded_output(manager, shell):
     assert not wrong
 
 
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[-1])
 @pytest.mark.parametrize("case", SCRIPTS)
-def test_a_script_that_failed_is_named(case):
-    assert said(["dash"], 'failed_scripts "$@"', case) == SCRIPTS[case]
+def test_a_script_that_failed_is_named(case, shell):
+    assert said(shell, 'failed_scripts "$@"', case) == SCRIPTS[case]
 
 
 def test_cause_strips_credentials_from_urls(tmp_path):

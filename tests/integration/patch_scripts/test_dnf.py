@@ -8,9 +8,9 @@ import pytest
 from nanny_ops.machine.run import run
 from tests.integration.patch_scripts.replay import System, compare, told
 from tests.support.processes import TIME_LIMIT
+from tests.support.shells import SHELLS
 
 GOLDEN = Path(__file__).parents[2] / "golden/packages/dnf5-5.2"
-SHELLS = [["busybox", "ash"], ["dash"], ["bash"]]
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ from nanny_ops.machine.targets.script_run import evaluate
 from nanny_ops.patch_scripts.assembled import FOLDER
 from nanny_ops.protocol.operation import Outcome
 from tests.support.processes import TIME_LIMIT
+from tests.support.shells import path_for
 
 #: KiB or inodes that are free, by folder and option.
 DF = """#!/bin/sh
@@ -47,8 +48,16 @@ def check(
     (machine / "plan").write_text("".join(PLAN[one] for one in plan))
     text = '. "$0/common.sh"; . "$0/room.sh"; self=apt.sh dry_run=$2 work=$3; trap - EXIT; check_room "$1"; echo "[]"'
     words = [str(FOLDER), str(machine / "plan"), str(dry_run).lower(), work]
-    environment = {"PATH": f"{machine}/bin:/usr/bin:/bin", "NANNY_ROOT": f"{machine}/root", "FREE": f"{machine}/free"}
+    environment = {
+        "PATH": f"{machine}/bin:{path_for(shell)}",
+        "NANNY_ROOT": f"{machine}/root",
+        "FREE": f"{machine}/free",
+    }
     return run([*shell, "-c", text, *words], timeout=TIME_LIMIT, env=environment)
+
+
+def test_space_check_runs_under_bash_and_gawk(machine: Path) -> None:
+    assert check(machine, "curl", "kernel", shell=("bash",)).exit_code == 0
 
 
 def test_space_check_runs_under_busybox(machine: Path) -> None:

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from tests.integration.patch_scripts.replay import System, compare, told
+from tests.support.shells import SHELLS
 
 GOLDEN = Path(__file__).parents[2] / "golden/packages/yum-3.4"
-SHELLS = [["busybox", "ash"], ["dash"], ["bash"]]
 
 
 @pytest.fixture

@@ -1,6 +1,7 @@
 """What zypper's exit codes from 100 on mean, on a stand-in that ends with them; zypper itself is driven elsewhere."""
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.integration.patch_scripts.replay import refusing, told
 from tests.support.processes import TIME_LIMIT
+from tests.support.shells import SHELLS, path_for
 
 #: One package has an update. The first upgrade ends with the code in $HOME/code, after what is in $HOME/said.
 ZYPPER = r"""#!/bin/sh
@@ -32,7 +34,7 @@ case " $* " in *INSTALLTIME* | *" --whatprovides "*) ;; *" -qa "*) cat "$HOME/in
 SCRIPTLET = '<message type="info">warning: %post(shop-web-1.1-1.noarch) scriptlet failed, exit status 1</message>\n'
 
 
-def upgrade(home: Path, code: int, said: str = "") -> ProcessResult:
+def upgrade(home: Path, code: int, said: str = "", shell: Sequence[str] = ("dash",)) -> ProcessResult:
     (home / "bin").mkdir()
     (home / "root/etc/zypp/repos.d").mkdir(parents=True)
     (home / "root/etc/os-release").write_text('ID="opensuse-leap"\nID_LIKE="suse opensuse"\nVERSION_ID="15.6"\n')
@@ -43,8 +45,15 @@ def upgrade(home: Path, code: int, said: str = "") -> ProcessResult:
         (home / "bin" / name).write_text(text.replace("\n", "\n" + refusing(name), 1))
         (home / "bin" / name).chmod(0o755)
     (home / "zypper.sh").write_bytes(assembled("zypper.sh"))
-    environment = {"PATH": f"{home}/bin:/usr/bin:/bin", "HOME": str(home), "NANNY_ROOT": str(home / "root")}
-    return run(["dash", str(home / "zypper.sh")], timeout=TIME_LIMIT, env=environment | {"NANNY_LOCK_PAUSE": "0"})
+    environment = {"PATH": f"{home}/bin:{path_for(shell)}", "HOME": str(home), "NANNY_ROOT": str(home / "root")}
+    return run([*shell, str(home / "zypper.sh")], timeout=TIME_LIMIT, env=environment | {"NANNY_LOCK_PAUSE": "0"})
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
+def test_an_upgrade_runs_under_each_shell_and_awk(tmp_path: Path, shell: list[str]) -> None:
+    done = upgrade(tmp_path, 0, shell=shell)
+    assert done.exit_code == 0, done.stderr
+    assert [one["name"] for one in told(done)["packages"]] == ["shop-web"]
 
 
 @pytest.mark.parametrize("code", [0, 100, 101, 102, 103])

@@ -1,14 +1,10 @@
 """Functions of the apt script's parts, called alone, under each awk that a Debian may have."""
 
-import shutil
 from pathlib import Path
 
 from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts.assembled import FOLDER
 from tests.support.processes import TIME_LIMIT
-
-#: Debian's is mawk; a minimal system has busybox's, an administrator may have installed gawk.
-AWKS = [name for name in ("mawk", "gawk", "busybox") if shutil.which(name)]
 
 
 def call(awk: Path, parts: tuple[str, ...], text: str, work: Path) -> list[str]:
