@@ -95,7 +95,7 @@ def _request(targets: list[Target], policy: dict[str, Any], *, reboots: bool) ->
     # With a budget for all its targets, the rollout ends after a failure; else it would halt, and wait to be aborted.
     given: dict[str, Any] = {"select": select, "policy": policy, "rings": [{"max_failures": len(targets)}]}
     given["name"] = ", ".join(target.name for target in targets)[:128]
-    given["halt_on"] = "outcome"  # as the exit code, which --fail-on changes
+    given["halt_on"] = "outcome"  # the targets that were named are patched whatever becomes of the others
     # The reboot of a node would stop its guests.
     return careful.terms(given if reboots and guests else given | {"reboot": "never"})
 
@@ -176,7 +176,14 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
         show_one(rows[0], as_json=True)
     else:
         show(rows, {}, as_json=True)
-    return max(_code(one, order) or patch_wait.code_by_verdict(one.verdict, fail_on) for one, order in results)
+    return max(_code(one, order) or _code_by_verdict(one, fail_on) for one, order in results)
+
+
+def _code_by_verdict(ended: RolloutTarget, fail_on: str) -> int:
+    """Return the exit code of a target whose outcome is good; a control plane before 0.3.0 has no verdicts."""
+    if ended.verdict is None and not fail_on:
+        return exit_codes.DONE
+    return patch_wait.code_by_verdict(ended.verdict, fail_on or "degraded")
 
 
 def _label(targets: list[Target], ended: RolloutTarget) -> str:
@@ -188,6 +195,8 @@ def _label(targets: list[Target], ended: RolloutTarget) -> str:
 def _summary(ended: RolloutTarget) -> str:
     how = (ended.outcome or ended.state) if ended.state != "pending" else "stopped before its end"
     verdict = ended.verdict
+    if verdict and ended.outcome in GOOD and verdict.is_at_least("failed"):
+        how = verdict.level
     said = verdict.lines() if verdict and (verdict.breakage or verdict.marks()) else [ended.reason]
     parts = [f"{how.replace('_', ' ')}.", *said]
     if ended.state == "succeeded" and "reboot" in ended.orders:

@@ -16,6 +16,7 @@ from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.patching import order, patch_now, reboot
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError, Unreachable
+from nanny_ops.protocol.patch_report import Watch
 from tests.fakes.simulated_fleet import SimulatedFleet
 
 pytestmark = pytest.mark.usefixtures("sim")
@@ -81,6 +82,15 @@ def test_a_failure_has_its_exit_code_and_leaves_nothing_open(
     done = run("patch --yes wiki --json")
     assert (done.exit_code, json.loads(done.stdout)["state"]) == (code, "failed")
     assert [rollout["state"] for rollout in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
+
+
+@pytest.mark.parametrize(("result", "code"), [("degraded", 18), ("unknown", 17)])
+def test_headline_and_exit_code_of_a_patch_follow_its_verdict(sim: SimulatedFleet, result: str, code: int) -> None:
+    sim.machines["shop"].reported = {"watch": Watch(result=result, reason="The page gives status 502.")}
+    done = run("patch shop --yes")
+    assert done.exit_code == code
+    assert done.stdout.splitlines()[-1].startswith(f"110 shop on n1: {result}. ")
+    assert "status 502" in done.stdout.splitlines()[-1]
 
 
 def test_patch_takes_several_guests_and_exits_with_the_worst_code(fleet: TestClient, sim: SimulatedFleet) -> None:
