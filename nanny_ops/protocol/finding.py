@@ -14,6 +14,7 @@ FindingKind = Literal[
     "no_schedule",
     "old_snapshot",
     "version_drift",
+    "no_health_check",
 ]
 FindingState = Literal["open", "muted", "resolved"]
 
@@ -38,6 +39,12 @@ TOPICS: dict[FindingKind, Topic] = {
     ),
     "certificate": Topic(
         "Certificate expiring", "node", "Renew it, under Certificates of the node in Proxmox VE.", "Certificates are"
+    ),
+    "no_health_check": Topic(
+        "No health check",
+        "system",
+        "A patch that breaks it would not be rolled back. After a repair, try again: nanny-ops patch NAME --dry-run",
+        "Whether the health check works is",
     ),
     "no_backup": Topic(
         "No current backup", "guest", "Add it to a backup job, under Datacenter in Proxmox VE.", "Backups are"

@@ -95,6 +95,8 @@ class PatchRecord(PatchOptions):
     dry_run_probes: bool = False
     #: With these: the ID of the target's last patch, with whose state before it the probe ``services`` compares.
     verifies: str = ""
+    #: Whether a dry run also finds out if the health check can read the target; see ``unreadable`` of its report.
+    tries_health_check: bool = False
     #: The rule of the rollout that reboots the target after this patch, and then verifies it.
     reboot: Literal["never", "if-required", "always"] = "never"
     #: The exceptions from which packages were added to ``exclude``.

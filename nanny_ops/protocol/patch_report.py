@@ -247,6 +247,8 @@ class PatchReport:
     service_changes: Annotated[list[ServiceChange], MaxLen(MAX_STEPS)] | None = None
     #: Null without the probe ``services``, and from agents without the feature ``watch``.
     watch: Watch | None = None
+    #: Why the health check could not read the target; empty if it could, and null if the job has not tried.
+    unreadable: Sentence | None = None
     #: After a bad result of the probes: what the failing services said, and the likeliest packages first.
     evidence: Annotated[list[SavedEvidence], MaxLen(MAX_EVIDENCE)] = field(default_factory=list)
     suspects: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)

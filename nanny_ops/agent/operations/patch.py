@@ -102,6 +102,7 @@ class Patch(JobOperation[PatchRecord]):
             plan=plan,
             guest=guest_of(order),
             images=_images(record),
+            tries_health_check=record.tries_health_check and record.mode == "dry-run",
         )
 
     def amend(self, job: Job, order: Order) -> Job:

@@ -44,6 +44,7 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
         "backup_failed": _failed_backups(view, team_id, guests, hosts),
         "storage_filling": storages,
         "certificate": _certificates(view, hosts) if hosts else {},
+        "no_health_check": {item: view.upkeep[item].kept.unreadable for item in machines if item in view.upkeep},
         "no_backup": _missing_backups(view, guests) if guests else {},
         "end_of_life": _releases(view, machines) if machines else {},
         "no_schedule": _unscheduled(view, team_id, guests),

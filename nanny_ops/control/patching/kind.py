@@ -33,6 +33,7 @@ from nanny_ops.control.patching import (
     options,
     package_pattern,
     preview,
+    scheduled_scan,
     script_support,
     status_update,
 )
@@ -111,6 +112,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         spec |= {name: value for name in ("as_shown", "cves") if (value := getattr(request, name))}
         script = _choose_script(tx, agent, target, request.script_id)
         spec = _for_script(tx, spec, agent, script, key)
+        if request.mode == "dry-run" and scheduled_scan.tries_health_check(tx, person, key):
+            spec["tries_health_check"] = True
         spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(spec)
@@ -133,6 +136,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             target=order.target,
             dry_run_probes=spec.dry_run_probes,
             verifies=spec.verifies,
+            tries_health_check=spec.tries_health_check,
             reboot=spec.reboot,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,

@@ -76,6 +76,17 @@ def place(tx: Tx, due: Iterable[Target], now: datetime) -> list[StoredOrder]:
     return [order for target in due for order in _place(tx, target, now)]
 
 
+def tries_health_check(tx: Tx, person: Person, place: tuple[str, str]) -> bool:
+    """Return whether a dry run also tries the health check, which costs another call into the target.
+
+    Scheduled scans do. Other dry runs do so after a failure, so that they show a repair at once.
+    """
+    if person.id == SCAN_AUTHOR:
+        return True
+    kept = patch_status_store.find(tx, *place)
+    return kept is not None and bool(kept.unreadable)
+
+
 def _due_at(found: Candidate, interval: timedelta) -> datetime:
     """Return when a target's scan is due; each target has its own offset, which spreads the load."""
     tried = EPOCH if found.is_lost else max(found.looked_at or EPOCH, found.tried_at or EPOCH)

@@ -31,6 +31,7 @@ class PatchSpec(PatchOptions):
     dry_run_probes: bool = False
     #: As in ``PatchRecord``.
     verifies: str = ""
+    tries_health_check: bool = False
     reboot: Literal["never", "if-required", "always"] = "never"
     #: Whether it is the last look of its rollout at a target that has passed.
     is_recheck: bool = False

@@ -28,8 +28,8 @@ RESTART_FIELDS = ("reboot_required", "reboot_why", "services", "kernel_running",
 STARTED_ANEW: dict[str, Any] = {"services": [], "reboot_required": False, "reboot_why": []}
 #: Outcomes of a patch that may have changed packages without listing them.
 UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGET_LOST, Outcome.BAD_OUTPUT)
-#: The maximum length of each list among them.
-MAX_ITEMS = 100
+#: The maximum length of each list and text among them.
+MAX_ITEMS, MAX_TEXT = 100, 300
 
 
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
@@ -136,6 +136,8 @@ def _report_fields(report: PatchReport | None) -> dict[str, Any]:
     elif report.reboot_required is None and not report.services:  # it has not looked
         del fields["services"]
     fields["left"] = len(report.left)
+    if report.unreadable is not None:
+        fields["unreadable"] = report.unreadable[:MAX_TEXT]
     return fields if report.system is None else {**fields, "system": asdict(report.system)}
 
 

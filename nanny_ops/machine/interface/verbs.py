@@ -233,6 +233,8 @@ class ScriptJob:
     output: Literal["packages", "text"] = "packages"
     #: What it does about the container images of a guest, beyond listing them.
     images: ImagePlan | None = None
+    #: Whether a dry run also finds out if the health check can read the target.
+    tries_health_check: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

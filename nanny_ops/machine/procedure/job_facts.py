@@ -117,6 +117,10 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     # Health
     #: The probes that failed before the change, and so are no reason for a rollback.
     unhealthy_before: list[str] = field(name="ill", default_factory=list)
+    #: The probes that could not run before the change, each with the reason; they prove nothing unless they pass.
+    unread_before: dict[str, str] = field(default_factory=dict)
+    #: Of a dry run that tries the health check: why that cannot read the target; empty if it can.
+    unreadable: str | None = None
     #: A ``Baseline`` as JSON, if the services are watched. Its record is in ``health``, above this module.
     baseline: dict[str, Any] | None = None
     #: The services that ran before the change; only releases up to 0.2 have recorded it, in place of a profile.
@@ -240,5 +244,6 @@ ONLY_REPORTED = frozenset(
         "strays",
         "suspects",
         "unproven",
+        "unreadable",
     }
 )

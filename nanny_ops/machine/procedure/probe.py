@@ -1,7 +1,8 @@
 """Check the health of a target before and after a change, and after a rollback, with the same probes.
 
-A probe that cannot run counts as unhealthy, except ``services``, which the package ``health`` judges.
-A probe that failed before the change is not blamed on it. All probes that run inside the target share one call.
+A probe that passed before the change and cannot run after it counts as unhealthy, except ``services``, which the
+package ``health`` judges. One that failed before is not blamed on the change, and one that could not run before leaves
+the target's health unknown. All probes that run inside the target share one call.
 """
 
 from collections.abc import Sequence
@@ -9,7 +10,7 @@ from urllib.parse import urlsplit
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks, target_network, target_query
-from nanny_ops.machine.procedure.health.watcher import Watcher
+from nanny_ops.machine.procedure.health.watcher import SERVICES, Watcher
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.network_probe import NetworkCheck
@@ -22,7 +23,6 @@ from nanny_ops.protocol.text.plural import counted
 
 #: Attempts until the probes must pass after a change, and seconds between them.
 TRIES, PAUSE = 4, 5.0
-SERVICES = "services"
 _LOCAL = {"localhost", "127.0.0.1", "::1"}
 
 
@@ -59,16 +59,26 @@ def _remember_pages(context: JobContext, stage: Stage, pages: list[str]) -> None
 
 
 def baseline(context: JobContext) -> str:
-    """Run all probes before the change and record the results and the running services. Raises OSError."""
+    """Run all probes before the change and record the results and the running services.
+
+    Raises OSError, and StepFailed if the order is cancelled.
+    """
     results = run_probes(context, "before")
+    for _ in range(TRIES - 1):
+        if not any(result.name == SERVICES and result.healthy is None for result in results):
+            break
+        context.wait(PAUSE)
+        results = run_probes(context, "before")
     context.probes += results
-    unhealthy = [result.name for result in results if not result.healthy]
-    context.journal.note(unhealthy_before=unhealthy)
-    return (
-        f"Not healthy before the change: {', '.join(unhealthy)}."
-        if unhealthy
-        else f"{counted(len(results), 'probe is', 'probes are')} healthy."
-    )
+    unhealthy = [result.name for result in results if result.healthy is False]
+    unread = {result.name: result.reason for result in results if result.healthy is None}
+    context.journal.note(unhealthy_before=unhealthy, unread_before=unread)
+    sentences = []
+    if unhealthy:
+        sentences.append(f"Not healthy before the change: {', '.join(unhealthy)}.")
+    if unread:
+        sentences.append(f"Could not run before the change: {', '.join(unread)}.")
+    return " ".join(sentences) or f"{counted(len(results), 'probe is', 'probes are')} healthy."
 
 
 def run_until_healthy(context: JobContext, stage: Stage, *, check_cancelled: bool = True) -> list[ProbeResult]:
@@ -93,11 +103,23 @@ def run_until_healthy(context: JobContext, stage: Stage, *, check_cancelled: boo
 
 def newly_unhealthy(context: JobContext, results: Sequence[ProbeResult]) -> list[ProbeResult]:
     """Return the probes that fail now and passed before the change; unknown services are no reason to roll back."""
-    before = set(context.journal.facts.unhealthy_before)
+    before = set(not_passed_before(context))
     failing = (
         result for result in results if result.healthy is False or (not result.healthy and result.name != SERVICES)
     )
     return [result for result in failing if result.name not in before]
+
+
+def not_passed_before(context: JobContext) -> list[str]:
+    """Return the names of the probes that failed or could not run before the change."""
+    facts = context.journal.facts
+    return [*facts.unhealthy_before, *facts.unread_before]
+
+
+def unproven(context: JobContext) -> list[str]:
+    """Return the probes besides ``services`` that could not run before the change, and have not passed since."""
+    passed = {result.name for result in context.probes if result.stage == "after" and result.healthy}
+    return [name for name in context.journal.facts.unread_before if name != SERVICES and name not in passed]
 
 
 def display_name(probe: Probe) -> str:

@@ -28,9 +28,13 @@ def check(context: JobContext, checks: list[NetworkCheck]) -> list[Checked]:
 
 
 def run_in_network(pid: int, checks: list[NetworkCheck]) -> list[Checked]:
-    """Run checks in the network namespace of a process. Raises ProgramMissing."""
+    """Run checks in the network namespace of a process. Raises MachineError."""
     words = ["nsenter", f"--net=/proc/{pid}/ns/net", "--", sys.executable, "-P", "-m", network_probe.__name__]
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": str(Path(nanny_ops.__file__).parents[1])}
     seconds = sum(check.seconds for check in checks) + MARGIN
     result = run(words, stdin=network_probe.encode(checks), timeout=seconds, env=environment, cwd=os.sep, cap=1 << 20)
-    return network_probe.decode(result.stdout, len(checks)) or [Checked("The check returned no result.")] * len(checks)
+    results = network_probe.decode(result.stdout, len(checks))
+    if results is None:
+        why = result.stderr.decode("utf-8", "replace").strip()[-200:]
+        raise MachineError(f"The check in the container's network returned no result. {why}".strip())
+    return results

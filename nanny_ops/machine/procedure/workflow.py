@@ -24,7 +24,7 @@ from nanny_ops.machine.procedure import (
     rollback,
 )
 from nanny_ops.machine.procedure.applications import listing, update
-from nanny_ops.machine.procedure.health import result
+from nanny_ops.machine.procedure.health import readability, result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure, ScriptResult
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -99,6 +99,7 @@ class Workflow:
             boot_services=facts.boot_services[:MAX_PATHS],
             service_changes=comparison.changes(context),
             watch=result.watch(context),
+            unreadable=readability.recorded(context),
             evidence=facts.evidence,
             suspects=facts.suspects,
             applications=facts.applications,
@@ -251,6 +252,7 @@ class Workflow:
         comparison.conclude(self.context, verdict.done.stdout if verdict.done else b"", changed=changed)
         if verdict.done is not None and verdict.outcome not in UNREACHABLE:
             listing.record(self.context, verdict.done.stdout)
+            readability.record(self.context)
 
     def _is_reachable(self, verdict: RunResult) -> bool:
         return verdict.outcome not in (*UNREACHABLE, Outcome.CANCELLED, *UNCHANGED)
@@ -349,7 +351,9 @@ class Workflow:
             if still:
                 context.notes.append(f"Already unhealthy before the change: {', '.join(still)}.")
             watch = result.watch(context)
-            return watch.reason if watch and watch.reason else "The target is as healthy as before."
+            if watch and watch.reason:
+                return watch.reason
+            return _unproven(context) or "The target is as healthy as before."
 
         try:
             if context.plan.bake_seconds:
@@ -382,7 +386,7 @@ class Workflow:
         needless = not started or verdict.outcome in UNCHANGED
         snapshot_name = context.journal.facts.snapshot
         watch = result.watch(context)
-        is_well = verdict.outcome in GOOD and (watch is None or watch.result == "healthy")
+        is_well = verdict.outcome in GOOD and (watch is None or watch.result == "healthy") and not _unproven(context)
         if (needless and snapshot_name) or (is_well and context.plan.protect.endswith("snapshot")):
             context.attempt("release", lambda: protection.release(context, needless=needless))
 
@@ -395,6 +399,8 @@ class Workflow:
             words.append(comparison.losses(self.context))
         if (watch := result.watch(self.context)) and watch.result == "unknown":
             words.append(f"Whether it is healthy is unknown. {watch.reason}")
+        elif verdict.outcome in GOOD and self.context.journal.begun("probe"):
+            words.append(_unproven(self.context))
         if verdict.outcome is Outcome.CANCELLED:
             words += self._left_by_cancel()
             if restored and self.context.journal.facts.started_guest:
@@ -422,6 +428,12 @@ class Workflow:
         if error.says_unchanged or self.context.journal.facts.script_begun:
             return error.problem.reason
         return f"{error.problem.reason} The script was not started."
+
+
+def _unproven(context: JobContext) -> str:
+    """Return a sentence on the probes that prove nothing, since they could not run before; empty without any."""
+    names = ", ".join(probe.unproven(context))
+    return f"Whether it is healthy is unknown, since these probes could not run: {names[:1000]}." if names else ""
 
 
 def _failed_restart(verdict: RunResult) -> RunResult | None:

@@ -126,7 +126,7 @@ class Trial:
 
     def _not_tried(self, look: Look) -> list[str]:
         plan = self._context.plan
-        failing = [name for name in self._clone.journal.facts.unhealthy_before if name != probe.SERVICES]
+        failing = [name for name in probe.not_passed_before(self._clone) if name != probe.SERVICES]
         others = [probe.display_name(one) for one in plan.probes if not _is_own(one)]
         return [
             *(["sites that other machines serve"] if "remote" in look.web else []),

@@ -177,6 +177,7 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     if patch.outcome not in GOOD:
         yield _of_outcome(patch)
     if patch.outcome != Outcome.UNHEALTHY:
+        yield from _of_unproven(facts, patch)
         yield from _of_health(facts, patch)
     yield from _of_later_steps(facts, patch)
     if facts.recheck is not None and facts.recheck.status not in OPEN:
@@ -227,6 +228,16 @@ def _of_health(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason("health_unknown", watch.reason)
     elif not _losses(first):
         yield _reason("service_lost", watch.reason)
+
+
+def _of_unproven(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
+    """Yield the probes that could not run before the patch and have not passed since, so that they prove nothing."""
+    later = facts.probe.report.probes if facts.probe else []
+    after = [*(probe for probe in patch.report.probes if probe.stage == "after"), *later]
+    failing = {probe.name for probe in after} - {probe.name for probe in after if probe.healthy}
+    before = [probe for probe in patch.report.probes if probe.stage == "before" and probe.name in failing]
+    if unread := [probe for probe in before if probe.healthy is None]:
+        yield _reason("health_unknown", unread[0].reason, (probe.name for probe in unread))
 
 
 def _of_losses(lost: list[ServiceChange], code: str) -> Iterator[VerdictReason]:
@@ -309,7 +320,8 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason("images_left", patch.images_obstacle)
     later = facts.probe.report.probes if facts.probe else []
     probes = [*(probe for probe in report.probes if probe.stage == "after"), *later]
-    if patch.has_probes and changed and report.watch is None and not any(probe.healthy for probe in probes):
+    is_verified = report.watch is not None or any(probe.healthy for probe in probes)
+    if patch.has_probes and changed and not is_verified and not any(_of_unproven(facts, patch)):
         yield _reason("not_verified", probes[0].reason if probes else "", (probe.name for probe in probes))
 
 

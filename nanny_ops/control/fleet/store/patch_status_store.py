@@ -52,6 +52,11 @@ class Upkeep:
         """Return whether more updates may be pending than are known, because a run failed since the last check."""
         return self.trouble_outcome in INCONCLUSIVE
 
+    @property
+    def unreadable(self) -> str:
+        """Return why the health check could not read the target when it last tried; empty if it could."""
+        return str(self.body.get("unreadable", ""))
+
 
 @dataclass
 class Pending:

@@ -19,7 +19,7 @@ shown=$([ -z "$ids" ] || timeout 20 docker container inspect -f "$fields" $ids)
 case $?:$ids$shown in 0: | [01]:*'|'*) ;; *) printf 'engine\t%s\t\nend\n' "$engine"; exit ;; esac
 printf 'engine\t%s\t%s\n' "$engine" "$(stat -c %Y /var/run/docker.pid || echo 0)"
 # Health checks end at once, so the processes that live tell whether a container works on its start.
-{ grep -sH -m 1 -oE '[0-9a-f]{64}' /proc/[0-9]*/cgroup; printf '%s\n' "$shown"; } | awk -F '|' '
+rows=$({ grep -sH -m 1 -oE '[0-9a-f]{64}' /proc/[0-9]*/cgroup; printf '%s\n' "$shown"; } | awk -F '|' '
     /^\/proc\// { file = $0; sub(/cgroup:.*/, "stat", file); id = $0; sub(/.*:/, "", id)
         if ((getline line <file) > 0) { sub(/.*\) /, "", line); split(line, n, " "); ticks[substr(id, 1, 12)] += n[12] + n[13] + n[14] + n[15] }
         close(file); next }
@@ -27,7 +27,8 @@ printf 'engine\t%s\t%s\n' "$engine" "$(stat -c %Y /var/run/docker.pid || echo 0)
         for (v = 0; v < 2 && $4 > 0 && $13 !~ /^(host|container:)$/; v++) { file = "/proc/" $4 "/net/tcp" (v ? 6 : "")
             while ((getline line <file) > 0) { split(line, n, " "); if (n[4] == "0A" && n[2] !~ /^(......7F|0+01000000):/) { sub(/.*:/, "", n[2]); ports = ports " " n[2] } }
             close(file) }
-        print "container\t" ticks[$1] "|" substr(ports, 1, 200) "|" $0 }' | head -c 47000
+        print "container\t" ticks[$1] "|" substr(ports, 1, 200) "|" $0 }') || exit
+printf '%s\n' "$rows" | head -c 47000
 echo
 # A container that runs again no longer shows how it has ended.
 timeout 5 docker events --since 20m --until 0s -f event=die --format 'died	{{printf "%.12s" .Actor.ID}}	{{.Actor.Attributes.exitCode}}' | tail -n 50

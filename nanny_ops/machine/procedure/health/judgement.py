@@ -93,7 +93,11 @@ class Judgement:
         self.pause = MAX_PAUSE / 2
         if at - since >= UNREADABLE or at - self.began >= LIMIT:
             self.findings, self.result = [], "broken" if stopped else "unknown"
-            self.reason = "The guest has stopped." if stopped else f"Its services cannot be read: {why}"[:1000]
+            self.reason = "The guest has stopped." if stopped else f"Its services cannot be read. {why}"[:1000]
+
+    def give_up(self, why: str) -> None:
+        """End without a look, since there is nothing to compare it with."""
+        self.result, self.reason = "unknown", why[:1000]
 
     def _open(self) -> list[Finding]:
         return [one for one in self.findings if one.weight != "note"]

@@ -6,6 +6,7 @@ from functools import cached_property
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item, Profile
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks
 from nanny_ops.machine.procedure.health import container, shell, unit
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
@@ -14,6 +15,8 @@ from nanny_ops.machine.procedure.target_query import Query, QueryResult
 
 #: Maximum number of characters of the names of units that a look asks for, so that it stays one call.
 MAX_NAMES = 3000
+#: What each query of a look reads, for messages.
+_SUBJECTS = ("services and ports", "the state of each service", "what the services need to start", "containers")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -106,6 +109,11 @@ class Look:
         """Return how many errors each service has logged: in the hour before the first look, else in 20 seconds."""
         return {name: unit.number(count) for name, count in self._rows("errors", 2)}
 
+    @property
+    def has_journal(self) -> bool:
+        """Return whether :attr:`errors` could be read."""
+        return ["journal"] not in self._rows("unread", 1)
+
     def find(self, name: str) -> Unit | None:
         """Return the unit that has a name, also as an alias."""
         return self.units.get(name) or next((one for one in self.units.values() if name in one.aliases), None)
@@ -115,10 +123,10 @@ class Look:
         return (fields[1:] for fields in split if fields[0] == kind and len(fields) == count + 1)
 
 
-def queries(before: Look | None, *, prove: bool = False) -> list[Query]:
+def queries(before: Look | None, *, prove: bool = False, read_only: bool = False) -> list[Query]:
     """Return the queries of a look; the first one lists all units, later ones those that run or ran.
 
-    With ``prove`` a container is started, if the target had Docker.
+    With ``prove`` a container is started, if the target had Docker. With ``read_only`` no configuration is tested.
     """
     names, room = [], MAX_NAMES
     for name, found in before.units.items() if before and before.has_systemd else ():
@@ -130,16 +138,33 @@ def queries(before: Look | None, *, prove: bool = False) -> list[Query]:
     return [
         probe_checks.profile_query(),
         shell.query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
-        shell.query("next_start", seconds=90, max_output=48_000),
+        shell.query("next_start", *(["--no-tests"] if read_only else []), seconds=90, max_output=48_000),
         *([containers] if before is None or before.engine else []),
     ]
 
 
-def parse(answers: Sequence[QueryResult]) -> Look | None:
-    """Return the look in the answers to :func:`queries`; None unless all of them are complete."""
+def parse(answers: Sequence[QueryResult]) -> Look:
+    """Return the look in the answers to :func:`queries`. Raises MachineError unless all of them are complete."""
     served, *others = answers
     taken = probe_checks.parse_profile(served)
-    parts = [answer.output.splitlines() for answer in others]
-    if taken is None or any(rows[-1:] != ["end"] for rows in parts):
-        return None
-    return Look(profile_rows=taken.rows(), rows=[row for rows in parts for row in rows[:-1]])
+    if taken is None:
+        raise MachineError(_why_unread(_SUBJECTS[0], served))
+    rows: list[str] = []
+    for subject, answer in zip(_SUBJECTS[1:], others, strict=False):
+        lines = answer.output.splitlines()
+        if answer.code != 0 or lines[-1:] != ["end"]:
+            raise MachineError(_why_unread(subject, answer))
+        rows += lines[:-1]
+    return Look(profile_rows=taken.rows(), rows=rows)
+
+
+def _why_unread(subject: str, answer: QueryResult) -> str:
+    if answer.code is None:
+        return answer.output
+    if answer.timed_out:
+        return f"The reading of {subject} took too long."
+    if not answer.complete:
+        return f"The reading of {subject} is too large."
+    if answer.code:
+        return f"The reading of {subject} ended with exit code {answer.code}."
+    return f"The reading of {subject} is incomplete; it needs /proc, awk, timeout and an answer of systemd."

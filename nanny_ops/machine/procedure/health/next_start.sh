@@ -1,14 +1,15 @@
 # shellcheck shell=sh disable=SC2020,SC2086
 # Print whether the running services could start again, which sites the web servers have, and the sizes of the logs.
 # It starts no service and no job. A configuration is tested only beside its running server, since a test creates
-# missing logs as root.
+# missing logs as root. With the argument --no-tests none is tested.
 export LC_ALL=C
 cd / || exit
+option=${1:-}
 tell() { printf 'check\t%s\t%s\t%s\n' "$1" "$2" "$(printf '%s' "$3" | tr '\t\n' '  ' | cut -c 1-600)"; }
 tried() { # unit, command
     unit=$1
     shift
-    command -v "$1" >/dev/null || return 0
+    if [ "$option" = --no-tests ] || ! command -v "$1" >/dev/null; then return 0; fi
     said=$(timeout 10 "$@" 2>&1 >/dev/null </dev/null)
     case $? in
         0) tell "$unit" config_test '' ;;
@@ -30,12 +31,13 @@ loads() { # unit, program
     tell "$1" program "${problem:+$2: $problem}"
 }
 if [ -d /run/systemd/system ]; then
-    running=$(timeout 20 systemctl show --state=running -p Id,ExecStart,EnvironmentFiles '*.service' | awk '
+    shown=$(timeout 20 systemctl show --state=running -p Id,ExecStart,EnvironmentFiles '*.service') || exit
+    running=$(printf '%s\n' "$shown" | awk '
         /^ExecStart=/ && program == "" { program = $2; sub(/^path=/, "", program) }
         /^EnvironmentFiles=\/[^ *]* \(ignore_errors=no\)/ { file = substr($1, 18) }
         /^Id=/ { name = substr($0, 4) }
         function flush() { if (name != "" && name !~ /^(systemd-|pve-container)/) print name, program, file; name = program = file = "" }
-        $0 == "" { flush() } END { flush() }')
+        $0 == "" { flush() } END { flush() }') || exit
 else
     running=$(for file in /run/*.pid /run/*/*.pid; do [ ! -d "/proc/$(head -c 10 "$file" | tr -cd 0-9)/fd" ] || basename "$file" .pid; done)
 fi
@@ -73,7 +75,7 @@ END
         sub(/^[a-z]+:\/\//, "", place); sub(/\/.*/, "", place)
         if (place !~ /^(unix:|localhost|127\.|\[::1\]|:[0-9]|!?$)/) far[place] = 1
     }
-    END { for (place in far) if (!(place in own)) { print "web\tremote"; break } }'
+    END { for (place in far) if (!(place in own)) { print "web\tremote"; break } }' || exit
 find /var/log -maxdepth 2 -type f \( -name '*.log' -o -name '*_log' -o -name '*.err' \) ! -name '*access*' | head -n 200 |
     while read -r file; do printf 'log\t%s\t%s\n' "$file" "$(stat -c %s "$file")"; done
 echo end

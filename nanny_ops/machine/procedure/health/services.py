@@ -92,7 +92,7 @@ class Services:
 
     def complaints(self) -> Iterator[Finding]:
         """Yield the services that keep logging errors since something was restarted, and did not do so before."""
-        if not self.course.up_since:
+        if not self.course.up_since or not self.before.has_journal:
             return
         for name, count in self.now.errors.items():
             item = self.before.served.find("service", name)

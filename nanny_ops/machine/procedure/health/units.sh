@@ -33,19 +33,23 @@ if [ -d /run/systemd/system ]; then
             for (i = 1; i <= count; i++) row = row "\t" has[keys[i]]
             print row "\t" failures
         }
-        { split("", has) }'
+        { split("", has) }' || exit
     # Errors that each service has logged lately, or in the hour before the patch. Those of SSH come from strangers.
-    timeout 10 journalctl -q -o with-unit --no-hostname -n 5000 --since "$since" 2>/dev/null | awk '
+    { timeout 10 journalctl -q -o with-unit --no-hostname -n 5000 --since "$since" 2>/dev/null || printf '\nunread\n'; } | awk '
+        $0 == "unread" { print "unread\tjournal" }
         { unit = $5; sub(/(\[[0-9]+\])?:$/, "", unit); text = tolower(substr($0, index($0, $5) + length($5), 500)) }
         unit ~ /^[A-Za-z0-9:_.@\\-]+\.service$/ && unit !~ /^ssh/ &&
             text ~ /(^|[^a-z_\/=])(error|fatal|refused|denied)([^a-z_=]|$)|(error|exception): / { errors[unit]++ }
-        END { for (unit in errors) print "errors\t" unit "\t" errors[unit] }'
+        END { for (unit in errors) print "errors\t" unit "\t" errors[unit] }' || exit
 else
     for file in /run/*.pid /run/*/*.pid; do
         [ ! -f "$file" ] || printf 'pidfile\t%s\t%s\t%s\n' "${file#/run/}" "$(head -c 10 "$file" | tr -cd 0-9)" "$(stat -c %Y "$file")"
     done
 fi
 if [ -S /run/supervisor.sock ] || [ -S /run/supervisor/supervisor.sock ]; then
-    timeout 10 supervisorctl status | awk '$2 ~ /^[A-Z]+$/ { print "program\t" $1 "\t" $2 "\t" ($3 == "pid" ? $4 + 0 : "") }'
+    # Its exit code is 3 if a program is down, and 4 if Supervisor is.
+    programs=$(timeout 10 supervisorctl status)
+    case $? in 124 | 143) exit 124 ;; esac
+    printf '%s\n' "$programs" | awk '$2 ~ /^[A-Z]+$/ { print "program\t" $1 "\t" $2 "\t" ($3 == "pid" ? $4 + 0 : "") }' || exit
 fi
 echo end

@@ -25,13 +25,14 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import WATCH
-from nanny_ops.protocol.patch_report import MAX_STEPS, Step, Watch
+from nanny_ops.protocol.patch_report import MAX_STEPS, ServiceChange, Step, Watch
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.text import clock
 
 #: Seconds after the beginning of a patch within which the check after its reboot may start a service.
 STARTS_FOR = 12 * 3600
 NO_BASELINE = "the services that ran before the patch are not known."
+SERVICES = "services"
 
 
 class Watcher:
@@ -41,13 +42,16 @@ class Watcher:
         """Find the state to compare with."""
         self._context, self._stage = context, stage
         self._store = BaselineStore(context.directory.parent.parent)
-        self._is_wanted = any(probe.kind == "services" for probe in context.plan.probes)
+        self._is_wanted = any(probe.kind == SERVICES for probe in context.plan.probes)
         self._baseline = self._find_baseline() if self._is_wanted and stage != "before" else None
         self._judgement = self._begin(self._baseline) if self._baseline else None
         self._quiet_since: float | None = None
         changed = self._baseline.packages if self._baseline and stage == "after" and not context.job.dry_run else ()
         self._must_prove = any(map(ENGINE.fullmatch, changed))
         self.health: Health = probe_checks.unknown(NO_BASELINE)
+        if self._judgement and self._baseline and self._baseline.unread:
+            self._judgement.give_up(f"Its services could not be read before the patch. {self._baseline.unread}")
+            self._conclude(self._judgement)
 
     def queries(self) -> list[Query]:
         """Return the queries of the next look; none once the result is known."""
@@ -61,19 +65,17 @@ class Watcher:
         """Take the answers to :meth:`queries`."""
         if not answers:
             return
-        seen = look.parse(answers)
-        why = next((answer.output for answer in answers if answer.code is None), "the answer is incomplete.")
-        if self._judgement is None:
-            self.health = (True, "") if seen else probe_checks.unknown(why)
-            if seen:
-                self._keep_baseline(self._with_pages(seen, seen))
-            return
         context, judgement = self._context, self._judgement
-        if seen is None:
+        if judgement is None:
+            self._see_first(answers)
+            return
+        try:
+            seen = self._with_pages(look.parse(answers), judgement.course.before)
+        except (MachineError, StepFailed) as error:
             stopped = context.pve is not None and context.pve.left_in() == "stopped"
-            judgement.miss(why, context.pace.tick(), stopped=stopped)
+            judgement.miss(str(error), context.pace.tick(), stopped=stopped)
         else:
-            seen, may_start = self._with_pages(seen, judgement.course.before), self._may_start(seen)
+            may_start = self._may_start(seen)
             self._must_prove = self._must_prove and seen.proof != ""
             judgement.see(seen, context.pace.tick(), may_start=may_start)
             if may_start and not judgement.result:
@@ -94,6 +96,16 @@ class Watcher:
             self._end_step("cancelled", "")
         return looked
 
+    def _see_first(self, answers: Sequence[QueryResult]) -> None:
+        try:
+            seen = look.parse(answers)
+            seen = self._with_pages(seen, seen)
+        except (MachineError, StepFailed) as error:
+            self.health = None, str(error)
+            return
+        self.health = True, ""
+        self._keep_baseline(seen)
+
     def _find_baseline(self) -> Baseline | None:
         context, facts = self._context, self._context.journal.facts
         if context.plan.verifies:
@@ -101,6 +113,8 @@ class Watcher:
         if facts.baseline is not None:
             baseline = msgspec.convert(facts.baseline, Baseline)
             return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
+        if why := facts.unread_before.get(SERVICES):
+            return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[]), unread=why)
         # A job that an earlier release began has only a profile, or the names of its services.
         rows = facts.profile_before or [f"service {name} running - -" for name in facts.services_before or ()]
         before = Look(profile_rows=[*rows, "end -"])
@@ -129,14 +143,13 @@ class Watcher:
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
 
     def _with_pages(self, seen: Look, before: Look) -> Look:
-        """Fetch the pages that the target had before the patch, as far as the same kind of server still has them."""
+        """Fetch the pages that the target had before the patch, as far as the same kind of server still has them.
+
+        Raises MachineError, StepFailed.
+        """
         still = {page.port.name for page in pages.choose(seen)}
         chosen = [page for page in pages.choose(before) if page.port.name in still]
-        try:
-            answers = self._fetch(chosen)
-        except (MachineError, StepFailed) as error:
-            self._context.log(error)
-            answers = []
+        answers = self._fetch(chosen)
         found = [(item, answer.text) for answer in answers if (item := profile.parse_item(answer.page))]
         states, texts = {item.name: item.state for item, _ in found}, {item.name: text for item, text in found}
         return replace(seen, pages=states, texts=texts)
@@ -196,10 +209,12 @@ class Watcher:
         self.health = {"broken": (False, reason), "unknown": (None, reason)}.get(judgement.result, (True, ""))
         seconds, jobs = round(context.pace.tick() - judgement.began), judgement.jobs[:MAX_STEPS]
         watch = Watch(result=judgement.result, reason=reason, seconds=seconds, jobs=jobs)
-        changes = [
+        changes: list[ServiceChange] | None = [
             replace(result.to_record(change), text=plain(change.text)[:4096])
             for change in judgement.changes[:MAX_STEPS]
         ]
+        if judgement.result == "unknown" and not changes:  # an empty list would say that all is as before
+            changes = None
         rows = last.profile_rows if last else []
         if self._stage == "after":
             context.remember(watch_after=watch, changes_after=changes, profile_after=rows)

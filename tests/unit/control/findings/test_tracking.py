@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -11,13 +12,13 @@ from sqlalchemy import delete, select
 from nanny_ops.control.assistant import fleet_checks
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.fleet_watch import FleetWatch
-from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.findings import finding_service, tracking
 from nanny_ops.control.findings.tracking import SETTLE, Sighting
-from nanny_ops.control.fleet.store import snapshot_store, task_store
+from nanny_ops.control.fleet.store import patch_status_store, snapshot_store, task_store
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
@@ -190,3 +191,14 @@ def test_a_paused_schedule_covers_no_guest(
     assert "web1 (101)" not in check(site, "no_schedule")
     schedule.paused_until = site.now + until if until else INDEFINITELY
     assert check(site, "no_schedule")["web1 (101)"].startswith("Its schedule 'weekly' is paused")
+
+
+async def test_a_guest_that_the_health_check_cannot_read_is_a_finding(site: Site) -> None:
+    def set_unreadable(tx: Tx, why: str) -> None:
+        for kept in patch_status_store.of_teams(tx, [TEAM], targets=["lxc:101"]).values():
+            patch_status_store.put(tx, replace(kept, body=kept.body | {"unreadable": why}))
+
+    for why, names in (("The reading of containers is too large.", ["web1 (101)"]), ("", [])):
+        site.database.write_now(partial(set_unreadable, why=why))
+        await FleetWatch(site.database, site.settings, lambda: site.now).tick()
+        assert [found.name for found in listed(site, "open") if found.kind == "no_health_check"] == names

@@ -72,6 +72,7 @@ def test_each_checkable_target_is_scanned_once_in_the_first_hours(site: Site) ->
         ("a1", "host"), ("a1", "lxc:100"), ("a2", "host"), ("a2", "lxc:101"),
     ]  # fmt: skip
     assert {(one.request["mode"], one.created_by) for one in placed} == {("dry-run", "survey")}
+    assert all(one.request["tries_health_check"] for one in placed)
 
 
 def test_target_is_scanned_again_after_a_day(site: Site) -> None:

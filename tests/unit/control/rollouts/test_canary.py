@@ -60,6 +60,17 @@ def test_a_locked_guest_is_passed_over_and_one_with_a_snapshot_preferred(site: S
     assert [target.name for target in first_ring(site)] == ["wiki"]
 
 
+def test_a_guest_that_the_health_check_cannot_read_is_no_canary_until_a_dry_run_can(site: SimulatedFleet) -> None:
+    site.machines["lab"].probed = {"unreadable": "The reading of services and ports took too long."}
+    check(site, "wiki", "lab")
+    assert [target.name for target in first_ring(site)] == ["wiki"]
+    site.jobs.clear()
+    site.machines["lab"].probed = {"unreadable": ""}
+    check(site, "wiki", "lab")
+    assert [job.machine.name for job in site.jobs if job.order.request.get("tries_health_check")] == ["lab"]
+    assert [target.name for target in first_ring(site)] == ["lab"]
+
+
 def test_only_the_first_ring_is_a_canary(site: SimulatedFleet) -> None:
     with pytest.raises(ValidationFailed, match="only the first ring"):
         first_ring(site, rings=[{"percent": 10}, {"canary": True}])

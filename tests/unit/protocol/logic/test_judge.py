@@ -113,3 +113,18 @@ def test_a_broken_clone_names_cause_and_suspect_and_has_changed_nothing() -> Non
 def test_a_clone_that_is_left_makes_a_good_patch_a_warning() -> None:
     assert codes(patch=order(rehearsal=Rehearsal(result="passed", left="It is locked."))) == ["clone_left"]
     assert codes(patch=order(rehearsal=Rehearsal(result="passed", unproven=["sync.service"]))) == []
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "level"),
+    [(None, None, "unknown"), (None, False, "unknown"), (None, True, "success"), (False, False, "success")],
+)
+def test_a_probe_that_could_not_run_before_leaves_the_health_unknown(
+    before: bool | None, after: bool | None, level: str
+) -> None:
+    """An agent of 0.3.0 reports in this way a guest whose services it could not read."""
+    probes = [
+        ProbeResult(name="services", stage="before", healthy=before),
+        ProbeResult(name="services", stage="after", healthy=after),
+    ]
+    assert judge(Facts(patch=order(probes=probes))).level == level

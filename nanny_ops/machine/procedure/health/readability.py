@@ -1,0 +1,29 @@
+"""Whether the health check can read a target; the daily check finds that out before a night depends on it."""
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.health import look
+from nanny_ops.machine.procedure.health.watcher import SERVICES
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.protocol.logic.package_list import plain
+
+
+def record(context: JobContext) -> None:
+    """Take one look if the order asks for it. It changes nothing, asks no service, and runs no check of the admin."""
+    if not context.job.tries_health_check or context.cancelled:
+        return
+    try:
+        look.parse(target_query.run_queries(context.target, look.queries(None, read_only=True)))
+    except MachineError as error:
+        context.remember(unreadable=str(error))
+    else:
+        context.remember(unreadable="")
+
+
+def recorded(context: JobContext) -> str | None:
+    """Return why the job could not read its target; empty if it could, and None if it has not tried."""
+    facts = context.journal.facts
+    if facts.baseline is not None:
+        return ""
+    why = facts.unread_before.get(SERVICES, facts.unreadable)
+    return None if why is None else plain(why)[:4096]
