@@ -81,7 +81,7 @@ def _record(tx: Tx, subject: Subject, event: Event) -> dict[str, Any]:
         if parent.kind == "rollout":
             progress = rollout_store.get(tx, key)
             counts = sum(rollout_store.counts(tx, key).values(), Counter[str]())
-            detail |= {"ring": progress.rings[progress.ring]["name"], "counts": dict(counts)}
+            detail |= {"ring": progress.rings[progress.ring].name, "counts": dict(counts)}
     about = {"object": f"{kind.partition('.')[0]}/{key}", "id": key, "name": subject.name, "node": ""}
     return {"kind": kind, "at": record["at"], "cluster": None, "cluster_name": None, **about, "detail": detail}
 

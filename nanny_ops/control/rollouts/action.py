@@ -43,11 +43,11 @@ def act(
         message = f"The rollout is {shown.state.replace('_', ' ')}, and {action} does not apply; you can {allowed}."
         raise Conflict(message, state=shown.state)
     if ring not in {None, shown.ring}:
-        raise Conflict(f"The rollout is at ring {run.ring['name']} now; review it again.", state=shown.state)
+        raise Conflict(f"The rollout is at ring {run.ring.name} now; review it again.", state=shown.state)
     if action == "abort":
         rollout_kind.abort(run, f"Aborted by {person.email}.")
         return rollout_view.get(tx, person, rollout_id)
-    audit.note(tx, f"rollout.{action.replace('-', '_')}", rollout_id, now, shown.team_id, ring=run.ring["name"])
+    audit.note(tx, f"rollout.{action.replace('-', '_')}", rollout_id, now, shown.team_id, ring=run.ring.name)
     if shown.state == "completed":
         return _retry_completed(run, person)
     if action == "pause":
@@ -111,8 +111,8 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
     """Resume, retry or skip; each ends a halt, and only the first ends a pause."""
     ring, progress = run.ring, run.progress
     if action == "skip-ring":
-        ring["skipped"] = True
-        run.emit("ring_skipped", reason=f"Ring {ring['name']} was skipped by {person.email}.")
+        ring.skipped = True
+        run.emit("ring_skipped", reason=f"Ring {ring.name} was skipped by {person.email}.")
     elif action == "retry":
         rollout_target.apply_late_results(run)
         for target in rollout_store.in_state(run.tx, progress, "failed") + rollout_store.in_state(
@@ -120,12 +120,16 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
         ):
             outcome = None if target.step == "patch" else "ok"
             rollout_target.update(run, target, state="pending", outcome=outcome, reason="", waiting_since=None)
-        ring["accepted_failed"], ring["accepted_missed"], ring["baked"], progress.bake_until = 0, 0, False, None
-        ring.pop("recheck", None)
+        ring.accepted_failed = 0
+        ring.accepted_missed = 0
+        ring.baked = False
+        ring.recheck = None
+        progress.bake_until = None
         run.emit("retried", reason=f"Retried by {person.email}.")
     elif progress.state == "halted":
         counts = run.ring_counts()
-        ring["accepted_failed"], ring["accepted_missed"] = counts["failed"], counts["missed"] + counts["skipped"]
+        ring.accepted_failed = counts["failed"]
+        ring.accepted_missed = counts["missed"] + counts["skipped"]
     if action == "resume" or progress.state == "halted":
         progress.window_end = None  # as in a new window, an approved plan is compared again
         run.enter("running", f"Resumed by {person.email}.", "resumed")

@@ -252,7 +252,7 @@ def estimate_end(
     """
     known: list[Span] = []
     for number, ring in enumerate(rings):
-        slots = [now] * ring["concurrency"]
+        slots = [now] * ring.concurrency
         free: dict[str, datetime] = {}
         todo = [entry for entry in entries if entry[0].ring == number and entry[0].state in {"pending", "running"}]
         for target, planned in todo:
@@ -265,7 +265,7 @@ def estimate_end(
                 return None
             heappush(slots, slot_end)
             free |= dict.fromkeys(shared, end)
-        now = max([*slots, *free.values()]) + timedelta(seconds=ring["bake_seconds"] if todo else 0)
+        now = max([*slots, *free.values()]) + timedelta(seconds=ring.bake_seconds if todo else 0)
     return now
 
 

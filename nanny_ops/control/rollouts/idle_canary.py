@@ -25,10 +25,10 @@ from nanny_ops.protocol.operation import Outcome
 def replace_one(run: Run, fleet: Availability) -> bool:
     """Move a target into the first ring if no canary of its release has installed anything; return whether one was."""
     request, progress = run.request, run.progress
-    if run.ring.get("has_spare") and run.ring_counts().keys() - {"succeeded"} and not run.ring["skipped"]:
+    if run.ring.has_spare and run.ring_counts().keys() - {"succeeded"} and not run.ring.skipped:
         _replace_failed(run, fleet)
         return True
-    if request.versions != "tested" or request.policy.mode != "apply" or progress.ring or run.ring["skipped"]:
+    if request.versions != "tested" or request.policy.mode != "apply" or progress.ring or run.ring.skipped:
         return False
     canaries = rollout_store.in_state(run.tx, progress, "succeeded")
     orders = order_store.get_many(run.tx, [canary.orders["patch"] for canary in canaries])
@@ -41,7 +41,7 @@ def replace_one(run: Run, fleet: Availability) -> bool:
     platforms = _platforms(run, canaries)
     proved = {platforms[canary.position] for canary in canaries if canary.orders["patch"] in busy}
     idle = {platforms[canary.position]: canary for canary in canaries if platforms[canary.position] not in proved}
-    if not idle or run.ring["baked"]:
+    if not idle or run.ring.baked:
         return False
     waiting = _waiting(run)
     others = _platforms(run, waiting)
@@ -62,13 +62,13 @@ def replace_one(run: Run, fleet: Availability) -> bool:
 
 def _replace_failed(run: Run, fleet: Availability) -> None:
     """Try one more canary if the failure of the first says nothing about the others; else let the ring halt."""
-    run.ring["has_spare"] = False
+    run.ring.has_spare = False
     waiting = _waiting(run)
     plans = [rollout_store.plan_of(run.tx, target) for target in waiting]
     wanted = {package["name"] for plan in plans for package in plan["packages"] or ({"name": "*"},)}
     wanted |= {as_package(item["image"]) for plan in plans for item in plan.get("images", ())}
     if not all(_is_isolated(run, target, wanted) for target in rollout_store.in_state(run.tx, run.progress, "failed")):
-        run.ring["accepted_failed"] = 0
+        run.ring.accepted_failed = 0
     elif waiting:
         _promote(run, min(waiting, key=lambda target: (_is_away(run, fleet, target), _is_production(fleet, target))))
 
@@ -101,7 +101,7 @@ def _waiting(run: Run) -> list[Target]:
         and row.state == "pending"
         and (planned.packages != [] or planned.image_updates)
         and not planned.doubt
-        if run.progress.rings[row.ring]["name"] != OWN_RING
+        if run.progress.rings[row.ring].name != OWN_RING
     ]
 
 

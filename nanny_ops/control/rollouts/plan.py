@@ -17,7 +17,7 @@ from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.patching import cve, options
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.rollouts import canary, doubt_ring, version_forecast, window
+from nanny_ops.control.rollouts import canary, rings_after_failure, version_forecast, window
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts.forecast import Entry, Planner, estimate_end
@@ -217,7 +217,7 @@ def _in_rings(
     divide = partial(rollout_ring.divide, strict=strict, own=own, canaries=canaries)
     if request.continues:
         doubted = {place for place, (_, planned) in by_place.items() if planned.doubt}
-        rings = doubt_ring.divide(request.rings, targets, doubted, own, divide)
+        rings = rings_after_failure.divide(request.rings, targets, doubted, own, divide)
     else:
         rings = divide(request.rings, targets)
     entries: list[Entry] = []
@@ -269,11 +269,11 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
         entries = version_forecast.with_warnings(tx, progress.team_id, plan.request, entries)
     rings = [
         PlannedRing(
-            name=ring["name"],
-            concurrency=ring["concurrency"],
-            bake_seconds=ring["bake_seconds"],
-            error_budget=ring["error_budget"],
-            accept=ring["accept"],
+            name=ring.name,
+            concurrency=ring.concurrency,
+            bake_seconds=ring.bake_seconds,
+            error_budget=ring.error_budget,
+            accept=ring.accept,
             targets=[planned for row, planned in entries if row.ring == number],
         )
         for number, ring in enumerate(plan.rings)

@@ -96,14 +96,14 @@ def divide(
 
 def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -> str:
     """Return why a ring halts its rollout; empty if it does not."""
-    if ring["skipped"]:
+    if ring.skipped:
         return ""
-    if counts["failed"] > max(ring["error_budget"], ring["accepted_failed"]):
+    if counts["failed"] > max(ring.error_budget, ring.accepted_failed):
         failed = f"{counts['failed']} of {counted(counts.total(), 'target')} failed"
-        return f"{failed} in ring {ring['name']}, whose error budget is {ring['error_budget']}."
+        return f"{failed} in ring {ring.name}, whose error budget is {ring.error_budget}."
     proved_nothing = not (counts["succeeded"] or counts["pending"] or counts["running"])
-    if proved_nothing and not is_last and counts.total() > ring["accepted_failed"] + ring["accepted_missed"]:
-        return f"No target of ring {ring['name']} has succeeded."
+    if proved_nothing and not is_last and counts.total() > ring.accepted_failed + ring.accepted_missed:
+        return f"No target of ring {ring.name} has succeeded."
     return ""
 
 

@@ -102,7 +102,7 @@ class Run:
     def emit(self, event: str, **more: Any) -> None:
         """Emit a fleet event."""
         progress = self.progress
-        detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring["name"]}
+        detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring.name}
         more = {**detail, "schedule_id": progress.schedule_id, "counts": dict(self.counts()), **more}
         if event in {"halted", "ended"}:
             more["verdict_counts"] = rollout_store.verdict_counts(self.tx, self.order.id)
@@ -130,7 +130,7 @@ class Run:
 
     def current_plan(self) -> rollout_plan.Plan:
         """Plan again; it only reads, and needs no lock."""
-        touched = any(ring["started"] or ring["skipped"] for ring in self.progress.rings)
+        touched = any(ring.started or ring.skipped for ring in self.progress.rings)
         reselect = not touched and not self.order.request_as(Origin).retry_of
         return rollout_plan.replan(self.tx, self.progress, self.request, self.now, reselect=reselect)
 

@@ -71,9 +71,9 @@ def admit(run: Run, child: StoredOrder) -> str:
 def _advance_ring(run: Run) -> datetime | None:
     """Work on the current ring; return the current time if there is more to do at once."""
     progress, ring = run.progress, run.ring
-    if "recheck" in ring:
+    if ring.recheck is not None:
         return _recheck(run)
-    if ring["skipped"]:
+    if ring.skipped:
         _withdraw(run)
         rollout_verdict.skip_pending(run.tx, run.request, run.order.id, progress.ring, "Its ring was skipped.")
     fleet = Availability(run.tx, progress.team_id, run.request.service_tags, run.now)
@@ -105,7 +105,7 @@ def _cause(target: Target) -> str:
 
 def _untested_reason(run: Run, failed: int) -> str:
     """Return why the rule ``halt`` halts the rollout, whatever the ring's error budget; empty if it does not."""
-    if failed <= run.ring["accepted_failed"] or run.ring["skipped"]:
+    if failed <= run.ring.accepted_failed or run.ring.skipped:
         return ""
     outcomes = {target.outcome for target in rollout_store.in_state(run.tx, run.progress, "failed")}
     return "A target needs a version that no canary got." if Outcome.UNTESTED in outcomes else ""
@@ -150,13 +150,13 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
             return run.now
     if not (running or blocked) and any(target.state == "pending" for target in ready):
         return _wait_for_window(run, following, busy=False)
-    run.enter("running", f"Ring {run.ring['name']}: {summary(run.ring_counts())}.{'' if running else blocked}")
+    run.enter("running", f"Ring {run.ring.name}: {summary(run.ring_counts())}.{'' if running else blocked}")
     return min(current.end, run.now + (AGAIN if blocked else AGAIN_FOR_WINDOW))
 
 
 def _room(run: Run, running: int) -> int:
     """Return how many targets of the ring may have an open order now."""
-    limit = run.ring["concurrency"]
+    limit = run.ring.concurrency
     if not (running and run.request.compares_services):
         return limit
     targets = rollout_store.in_state(run.tx, run.progress, "running")
@@ -171,9 +171,9 @@ def _begin(run: Run) -> None:
         run.emit("started")
     elif run.progress.state == "waiting":
         run.enter("running", "The window is open.", "continued")
-    if not run.ring["started"]:
-        run.ring["started"] = True
-        run.enter("running", f"Ring {run.ring['name']} has started.")
+    if not run.ring.started:
+        run.ring.started = True
+        run.enter("running", f"Ring {run.ring.name} has started.")
         run.emit("ring_started")
 
 
@@ -210,16 +210,17 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
 
 def _finish_ring(run: Run) -> datetime | None:
     progress, ring = run.progress, run.ring
-    if ring["bake_seconds"] and not (ring["baked"] or ring["skipped"]) and run.ring_counts():
+    if ring.bake_seconds and not (ring.baked or ring.skipped) and run.ring_counts():
         return _bake(run)
     progress.bake_until = None
-    if not ring["skipped"]:
-        run.emit("ring_passed", reason=f"Ring {ring['name']}: {summary(run.ring_counts())}.")
+    if not ring.skipped:
+        run.emit("ring_passed", reason=f"Ring {ring.name}: {summary(run.ring_counts())}.")
     if ring is not progress.rings[-1]:
         progress.ring += 1
         return run.now
-    if run.request.recheck_minutes and not ring["skipped"]:
-        ring["recheck"], progress.bake_until = "due", recheck.time_of(run)
+    if run.request.recheck_minutes and not ring.skipped:
+        ring.recheck = "due"
+        progress.bake_until = recheck.time_of(run)
         return run.now
     _complete(run)
     return None
@@ -228,12 +229,13 @@ def _finish_ring(run: Run) -> datetime | None:
 def _recheck(run: Run) -> datetime | None:
     """Wait for the time of the recheck and for its results, and then end the rollout."""
     progress, ring = run.progress, run.ring
-    if ring["recheck"] == "due":
+    if ring.recheck == "due":
         until = min(progress.bake_until or run.now, recheck.time_of(run))  # the window may have been shortened
-        if run.now < until and not ring["skipped"]:
+        if run.now < until and not ring.skipped:
             run.enter("baking", f"The services of all changed targets are checked again at {until:%Y-%m-%d %H:%M} UTC.")
             return until
-        ring["recheck"], progress.bake_until = "placed", None
+        ring.recheck = "placed"
+        progress.bake_until = None
         recheck.place(run)
     if recheck.collect(run):
         run.enter("running", "The services of all changed targets are being checked again.")
@@ -252,11 +254,12 @@ def _complete(run: Run) -> None:
 
 def _bake(run: Run) -> datetime:
     progress = run.progress
-    progress.bake_until = progress.bake_until or run.now + timedelta(seconds=run.ring["bake_seconds"])
+    progress.bake_until = progress.bake_until or run.now + timedelta(seconds=run.ring.bake_seconds)
     if run.now < (until := progress.bake_until):
-        run.enter("baking", f"Ring {run.ring['name']} bakes until {until:%Y-%m-%d %H:%M:%S} UTC.", "baking")
+        run.enter("baking", f"Ring {run.ring.name} bakes until {until:%Y-%m-%d %H:%M:%S} UTC.", "baking")
         return until
-    progress.bake_until, run.ring["baked"] = None, True
+    progress.bake_until = None
+    run.ring.baked = True
     for target in rollout_store.in_state(run.tx, progress, "succeeded"):
         rollout_target.update(run, target, state="pending", step="probe", waiting_since=None)
     return run.now

@@ -37,7 +37,7 @@ def update(run: Run, target: Target, **values: Any) -> None:
         values.setdefault("awaited_lock", None)
     if any(getattr(target, name) != value for name, value in values.items()):
         vars(target).update(values)
-        rollout_verdict.save(run.tx, run.request, target, run.progress.rings[target.ring]["accept"])
+        rollout_verdict.save(run.tx, run.request, target, run.progress.rings[target.ring].accept)
 
 
 def needs(target: Target) -> timedelta:
@@ -236,7 +236,7 @@ def _after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
     if child.id == target.orders.get(version_limit.CHECK):
         return _after_check(run, target, child)
     ended = {"outcome": child.outcome, "reason": child.reason}
-    if child.outcome not in GOOD and not (target.step == "patch" and child.outcome in run.ring["accept"]):
+    if child.outcome not in GOOD and not (target.step == "patch" and child.outcome in run.ring.accept):
         locked = lock.met_by(child)
         return _await_lock(run, target, locked) if locked else ended | {"state": "failed"}
     if target.step == "reboot":

@@ -95,10 +95,10 @@ def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
     )
     rings = [
         RingStatus(
-            name=ring["name"],
+            name=ring.name,
             state=_ring_state(progress, number),
             size=counts[number].total(),
-            error_budget=ring["error_budget"],
+            error_budget=ring.error_budget,
             counts=dict(counts[number]),
         )
         for number, ring in enumerate(progress.rings)
@@ -138,7 +138,7 @@ def _unprotected(tx: Tx, order: StoredOrder) -> list[StoredOrder]:
 
 def _ring_state(progress: Progress, number: int) -> RingState:
     ring = progress.rings[number]
-    if ring["skipped"]:
+    if ring.skipped:
         return "skipped"
     if number < progress.ring or progress.state == "completed":
         return "passed"
@@ -146,4 +146,4 @@ def _ring_state(progress: Progress, number: int) -> RingState:
         return "stopped"
     if number == progress.ring and progress.state in {"halted", "baking"}:
         return "halted" if progress.state == "halted" else "baking"
-    return "running" if ring["started"] and progress.state == "running" else "pending"
+    return "running" if ring.started and progress.state == "running" else "pending"

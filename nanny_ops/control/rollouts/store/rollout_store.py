@@ -5,8 +5,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, fields
 from datetime import datetime
 from itertools import starmap
-from typing import Any, Literal, NotRequired, TypedDict
+from typing import Any, Literal
 
+import msgspec
 from sqlalchemy import ColumnElement, bindparam, delete, func, insert, select, update
 
 from nanny_ops.control.db.database import Tx
@@ -22,8 +23,12 @@ RECHECK = "recheck"
 ReasonCode = Literal["no_window"]
 
 
-class RingProgress(TypedDict):
-    """A ring as planned, and what has happened to it."""
+class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """A ring as planned, and what has happened to it.
+
+    A field with a default is stored only if it differs: for a control plane of an earlier release on the same database,
+    the presence of ``recheck`` means that the ring has passed.
+    """
 
     name: str
     concurrency: int
@@ -37,9 +42,9 @@ class RingProgress(TypedDict):
     accepted_failed: int
     accepted_missed: int
     #: Of a single canary whose failure is accepted in advance, until it is known whether another may take its place.
-    has_spare: NotRequired[bool]
+    has_spare: bool = False
     #: Of the last ring once it has passed: whether the recheck is still to be ordered.
-    recheck: NotRequired[Literal["due", "placed"]]
+    recheck: Literal["due", "placed"] | None = None
 
 
 @dataclass
@@ -123,30 +128,40 @@ _MUTABLE_COLUMNS = (
 )
 
 
+def _to_row(progress: Progress) -> dict[str, Any]:
+    return {**vars(progress), "rings": msgspec.to_builtins(progress.rings)}
+
+
+def _from_row(row: Sequence[Any]) -> Progress:
+    progress = Progress(*row)
+    progress.rings = msgspec.convert(progress.rings, list[RingProgress])
+    return progress
+
+
 def add(tx: Tx, progress: Progress) -> None:
     """Write a new rollout."""
-    tx.connection.execute(insert(rollouts), {**vars(progress), "skipped": []})
+    tx.connection.execute(insert(rollouts), {**_to_row(progress), "skipped": []})
 
 
 def get(tx: Tx, rollout_id: str) -> Progress:
     """Return the progress of an order of the kind rollout."""
-    return Progress(*tx.connection.execute(_GET, {"rollout": rollout_id}).one())
+    return _from_row(tx.connection.execute(_GET, {"rollout": rollout_id}).one())
 
 
 def save(tx: Tx, progress: Progress) -> None:
     """Write the progress of a rollout whose order is locked."""
-    tx.connection.execute(_SAVE, {**vars(progress), "rollout": progress.operation_id})
+    tx.connection.execute(_SAVE, {**_to_row(progress), "rollout": progress.operation_id})
 
 
 def open_of_schedule(tx: Tx, schedule_id: str) -> Progress | None:
     """Return the unfinished rollout of a schedule."""
     row = tx.connection.execute(ROLLOUTS.where(rollouts.c.schedule_id == schedule_id, IS_OPEN)).first()
-    return None if row is None else Progress(*row)
+    return None if row is None else _from_row(row)
 
 
 def open_of_teams(tx: Tx, teams: Collection[str]) -> list[Progress]:
     """Return the unfinished rollouts of some teams."""
-    return list(starmap(Progress, tx.connection.execute(ROLLOUTS.where(rollouts.c.team_id.in_(teams), IS_OPEN))))
+    return list(map(_from_row, tx.connection.execute(ROLLOUTS.where(rollouts.c.team_id.in_(teams), IS_OPEN))))
 
 
 def page(tx: Tx, teams: Collection[str], limit: int, offset: int, **filters: str) -> tuple[list[Progress], int]:
@@ -158,7 +173,7 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, **filters: str
                 has_prefix(rollouts.c.operation_id, "rollout", value) if name == "id" else rollouts.c[name] == value
             )
     newest = ROLLOUTS.join(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
-    found = list(starmap(Progress, tx.connection.execute(newest.limit(limit).offset(offset))))
+    found = list(map(_from_row, tx.connection.execute(newest.limit(limit).offset(offset))))
     return found, total_of(tx, rollouts, chosen, len(found), limit, offset)
 
 

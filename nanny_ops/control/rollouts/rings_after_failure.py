@@ -33,12 +33,18 @@ def divide(
         if rings and not any(rollout_ring.matches(rings[0], target) for target in sound):
             rings = [replace(rings[0], canary=True, names=[], tags=[], percent=None), *rings[1:]]
         found = usual(rings, sound)
-    if found[1:] and rings and rings[0].canary and len(found[0][1]) == 1 and not found[0][0]["error_budget"]:
-        found[0][0].update({"accepted_failed": 1, "has_spare": True})
+    if len(found) > 1 and rings and rings[0].canary:
+        first, canaries = found[0]
+        if len(canaries) == 1 and not first.error_budget:
+            first.accepted_failed = 1
+            first.has_spare = True
     if late:
         # One at a time, so that what breaks one of them is held back on the next.
         ring = Ring(name=NAME, concurrency=1, max_failures=len(late), accept=rings[-1].accept if rings else [])
         progress = rollout_ring.to_progress(ring, len(late))
-        progress["accepted_missed"] = len(late)
-        found.insert(len(found) - 1 if found and found[-1][0]["name"] == OWN_RING else len(found), (progress, late))
+        progress.accepted_missed = len(late)
+        if found and found[-1][0].name == OWN_RING:
+            found.insert(-1, (progress, late))
+        else:
+            found.append((progress, late))
     return found

@@ -1,0 +1,38 @@
+"""Rings are stored as the released commits have stored them."""
+
+from typing import Any
+
+import pytest
+from sqlalchemy import select, update
+
+from nanny_ops.control.db.tables.rollout import rollouts
+from nanny_ops.control.rollouts.store import rollout_store
+from tests.fakes.simulated_fleet import SimulatedFleet
+
+RELEASED = {
+    "name": "all",
+    "concurrency": 5,
+    "bake_seconds": 0,
+    "error_budget": 0,
+    "accept": [],
+    "started": True,
+    "baked": False,
+    "skipped": False,
+    "accepted_failed": 0,
+    "accepted_missed": 0,
+}
+
+
+@pytest.mark.parametrize("more", [{}, {"has_spare": True}, {"recheck": "due"}])
+def test_a_released_ring_is_read_and_saved_with_the_same_keys(sim: SimulatedFleet, more: dict[str, Any]) -> None:
+    sim.start()
+    sim.database.write_now(lambda tx: tx.connection.execute(update(rollouts).values(rings=[RELEASED | more])))
+    key = sim.database.read_now(lambda tx: tx.connection.scalar(select(rollouts.c.operation_id)))
+    progress = sim.database.read_now(lambda tx: rollout_store.get(tx, key))
+    (ring,) = progress.rings
+    assert ring.started
+    assert ring.recheck == more.get("recheck")
+    ring.baked = True
+    sim.database.write_now(lambda tx: rollout_store.save(tx, progress))
+    saved = sim.database.read_now(lambda tx: tx.connection.scalar(select(rollouts.c.rings)))
+    assert saved == [RELEASED | more | {"baked": True}]
