@@ -1,7 +1,7 @@
 """The container images in a patch: what its order says about them, and what its result means."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import asdict
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
@@ -23,7 +23,6 @@ from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.text.plural import first_of
 
 MAX_PATHS_NAMED = 5
-_OPTIONS = ("update_images", "accept_outside_data")
 
 
 def obstacle(tx: Tx, agent: Agent) -> str:
@@ -36,23 +35,20 @@ def obstacle(tx: Tx, agent: Agent) -> str:
 
 
 def with_plan(
-    tx: Tx, spec: Mapping[str, Any], agent: Agent, place: tuple[str, str], vmid: int | None, now: datetime
-) -> dict[str, Any]:
+    tx: Tx, spec: PatchSpec, agent: Agent, place: tuple[str, str], vmid: int | None, now: datetime
+) -> PatchSpec:
     """Return a spec with its plan for images. Where they cannot be updated, the packages still are."""
-    reason = obstacle(tx, agent) if vmid is not None and spec.get("update_images") else ""
-    found = {name: value for name, value in spec.items() if name not in _OPTIONS or not (reason or vmid is None)}
-    if reason:
-        found["images_obstacle"] = reason
-    if vmid is None or IMAGES not in agent.features:
-        return found
-    status = patch_status_store.find(tx, *place)
-    guest = Guest.of(tx, status)
+    if vmid is None:
+        return replace(spec, update_images=False, accept_outside_data=[])
+    if spec.update_images and (reason := obstacle(tx, agent)):
+        spec = replace(spec, update_images=False, accept_outside_data=[], images_obstacle=reason)
+    if IMAGES not in agent.features:
+        return spec
+    guest = Guest.of(tx, patch_status_store.find(tx, *place))
     is_stale = guest.known.asked_at <= now - INTERVAL
     ask = {item.image for item in guest.for_guest() if is_stale or not (item.newest or item.problem)}
-    remove = _unneeded(tx, guest.known, place[0], vmid) if found.get("update_images") else []
-    return found | {
-        "images": {name: value for name, value in asdict(ImagePlan(ask=sorted(ask), remove=remove)).items() if value}
-    }
+    remove = _unneeded(tx, guest.known, place[0], vmid) if spec.update_images else []
+    return replace(spec, images=ImagePlan(ask=sorted(ask), remove=remove))
 
 
 def _unneeded(tx: Tx, known: Known, scope: str, vmid: int) -> list[str]:

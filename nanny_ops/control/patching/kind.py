@@ -62,7 +62,7 @@ from nanny_ops.protocol.patch import (
     PatchTerms,
     ResultMetadata,
 )
-from nanny_ops.protocol.patch_order import Hold
+from nanny_ops.protocol.patch_order import OPTIONS, Hold
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
@@ -106,22 +106,19 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             request = preview.apply_dry_run(tx, person, request, target.name, held)
         if request.backup_storage == ANY_STORAGE:
             request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
-        spec = _without(
-            {**{name: getattr(request, name) for name in ALWAYS_STORED}, **options.to_stored(request)}, held
-        )
-        spec |= {name: value for name in ("as_shown", "cves") if (value := getattr(request, name))}
+        _refuse_held(request.only, held)
         script = _choose_script(tx, agent, target, request.script_id)
-        spec = _for_script(tx, spec, agent, script, key)
+        spec = _for_script(tx, _spec_of(request, held), agent, script, key)
         if request.mode == "dry-run" and scheduled_scan.tries_health_check(tx, person, key):
-            spec["tries_health_check"] = True
-        spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
+            spec = replace(spec, tries_health_check=True)
+        stored = options.spec_to_stored(image.with_plan(tx, spec, agent, key, target.vmid, now))
         if not supports(agent, ARGUMENT_LIST):
-            options.require_one_argument(spec)
+            options.require_one_argument(stored)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
         policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
         if request.rehearse and request.mode == "apply" and target.name.startswith("lxc:"):
             policies.require_rehearsals(tx, agent, now)
-        return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
+        return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
 
     def to_record(self, order: StoredOrder) -> PatchRecord:
         """Return a patch as its agent gets it."""
@@ -314,25 +311,39 @@ def check_arguments(request: PatchTerms) -> None:
         raise ValidationFailed(f"script_args: cannot be split into arguments: {error}.", field="script_args") from None
 
 
-def _without(spec: dict[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
-    """Return a spec with the exceptions for its target. Raises Conflict if it names a package that is held back."""
+def _refuse_held(only: Sequence[str], held: Sequence[Hold]) -> None:
+    """Raise Conflict if an order names a package that is held back."""
     by_pattern = {item.name: item for item in held}
-    for name in spec["only"]:
+    for name in only:
         if pattern := package_pattern.first_match(name, by_pattern):
             item = by_pattern[pattern]
             until = f" until {item.expires_at}" if item.expires_at else ""
             raise Conflict(f"'{name}' is held back{until}: {item.reason}", package=name)
-    return hold.with_holds(spec, held)
 
 
-def _for_script(tx: Tx, spec: dict[str, Any], agent: Agent, script: Script, place: tuple[str, str]) -> dict[str, Any]:
+def _spec_of(request: PatchRequest, held: Sequence[Hold]) -> PatchSpec:
+    return PatchSpec(
+        mode=request.mode,
+        script_args=request.script_args,
+        exclude=request.exclude,
+        only=request.only,
+        security_only=request.security_only,
+        timeout_seconds=request.timeout_seconds,
+        holds=list(held),
+        as_shown=request.as_shown,
+        cves=request.cves,
+        **{name: getattr(request, name) for name in OPTIONS},
+    )
+
+
+def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: tuple[str, str]) -> PatchSpec:
     """Return a spec with the further options that its agent and script have; the forecast warns of the others."""
-    if spec.get("restart_services") and script_support.obstacle(agent, script, RESTART_SERVICES):
-        spec = {name: value for name, value in spec.items() if not name.startswith("restart_")}
+    if spec.restart_services and script_support.obstacle(agent, script, RESTART_SERVICES):
+        spec = replace(spec, restart_services=False, restart_except=[])
     if not script_support.obstacle(agent, script, INVENTORY):
-        spec["known_inventory"] = fleet_installed.known_digest(patch_status_store.find(tx, *place))
-    if not script_support.obstacle(agent, script, script_support.FIXES) and (fixes := cve.security_fixes(tx, place)):
-        spec["fixes"] = fixes
+        spec = replace(spec, known_inventory=fleet_installed.known_digest(patch_status_store.find(tx, *place)))
+    if not script_support.obstacle(agent, script, script_support.FIXES):
+        spec = replace(spec, fixes=cve.security_fixes(tx, place))
     return spec
 
 

@@ -12,7 +12,7 @@ import msgspec
 from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.feature import (
@@ -44,6 +44,10 @@ ONE_ARGUMENT = (
 )
 T = TypeVar("T", bound=PatchOptions)
 PLAIN = asdict(PatchOptions())
+#: The defaults of the fields of a spec that are neither options nor stored for every order.
+_FURTHER_FIELDS = {
+    name: default for name, default in vars(PatchSpec(mode="apply")).items() if name not in (*ALWAYS_STORED, *OPTIONS)
+}
 #: Valid names of a systemd unit and of a Proxmox VE storage.
 UNIT = re.compile(r"[A-Za-z0-9:_.@\\-]+")
 STORAGE = re.compile(r"[A-Za-z][A-Za-z0-9._-]*")
@@ -134,6 +138,17 @@ def to_stored(options: PatchOptions) -> dict[str, Any]:
     for hook in kept.get("hooks", ()):
         hook["script_url"] = f"/api/patches/{hook['script_id']}/script"
     return kept
+
+
+def spec_to_stored(spec: PatchSpec) -> dict[str, Any]:
+    """Return a spec as it is stored: the fields of every order, and those others that differ from their defaults."""
+    stored = {name: getattr(spec, name) for name in ALWAYS_STORED} | to_stored(spec)
+    for name, default in _FURTHER_FIELDS.items():
+        if (value := getattr(spec, name)) != default:
+            stored[name] = msgspec.to_builtins(value)
+    if spec.images is not None:
+        stored["images"] = {name: value for name, value in stored["images"].items() if value}
+    return stored
 
 
 def _differs(options: PatchOptions) -> bool:

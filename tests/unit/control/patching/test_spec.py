@@ -7,7 +7,10 @@ import pytest
 
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.protocol.patch_order import PatchOptions
+from nanny_ops.control.patching import options
+from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec
+from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.patch_order import Hold, PatchOptions
 from nanny_ops.protocol.text.clock import EPOCH
 
 OLDEST = {
@@ -41,3 +44,12 @@ def test_options_that_were_not_stored_are_sent_with_their_defaults() -> None:
 def test_a_patch_without_a_mode_is_never_sent() -> None:
     with pytest.raises(msgspec.ValidationError, match="mode"):
         order_kind.record_of(stored("patch", {"timeout_seconds": 60}))
+
+
+def test_a_spec_is_stored_without_its_defaults_and_read_back_the_same() -> None:
+    assert set(options.spec_to_stored(PatchSpec(mode="apply"))) == set(ALWAYS_STORED)
+    spec = PatchSpec(mode="apply", autoremove=True, holds=[Hold(name="a", reason="r")], images=ImagePlan())
+    request = options.spec_to_stored(spec)
+    assert set(request) - set(ALWAYS_STORED) == {"autoremove", "holds", "images"}
+    assert request["images"] == {}
+    assert stored("patch", request).request_as(PatchSpec) == spec
