@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from nanny_ops.diagnosis.measure import Values, format_value, printable
 from nanny_ops.diagnosis.sources.changed_files import by_package, describe, is_default, is_leftover, is_module
 from nanny_ops.diagnosis.sources.counters import extract, now
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.package_history import Change, instant, release_of, runs
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
 from nanny_ops.diagnosis.sources.service_parts import Parts, by_name
 from nanny_ops.diagnosis.survey import Survey
 from nanny_ops.diagnosis.suspected_changes import Suspect, changes, suspected

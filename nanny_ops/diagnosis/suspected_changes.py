@@ -10,10 +10,11 @@ from nanny_ops.diagnosis.sources import service_parts
 from nanny_ops.diagnosis.sources.changed_files import file_changes, file_times, is_default
 from nanny_ops.diagnosis.sources.counters import known_time, now
 from nanny_ops.diagnosis.sources.decisive_line import gravity
+from nanny_ops.diagnosis.sources.log_line import FAILURE, LogLine
 from nanny_ops.diagnosis.sources.machine_changes import booted
 from nanny_ops.diagnosis.sources.package_history import PERIOD_DAYS, Change, package_changes
 from nanny_ops.diagnosis.sources.question_focus import focus
-from nanny_ops.diagnosis.sources.recent_logs import DAY, FAILURE, LogLine, logged
+from nanny_ops.diagnosis.sources.recent_logs import DAY, logged
 from nanny_ops.diagnosis.sources.service_parts import Parts, by_name
 from nanny_ops.diagnosis.sources.unit_table import is_failing, is_incidental, stem, unit_journal, unit_lines, units
 from nanny_ops.diagnosis.sources.unit_trails import Trail, is_rerouted, trails

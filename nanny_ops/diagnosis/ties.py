@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 
 from nanny_ops.diagnosis.sources.changed_files import is_leftover, is_module, python_module
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.package_history import Change
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
 from nanny_ops.diagnosis.sources.service_parts import INTERPRETERS, Parts, product
 
 #: A file that is written this many seconds after an upgrade was probably written by it.

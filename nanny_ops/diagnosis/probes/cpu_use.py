@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from nanny_ops.diagnosis.measure import Probe, Seconds, Share, ratio
 from nanny_ops.diagnosis.sources.activity import active, cpu_rate, logs_regularly, machine
 from nanny_ops.diagnosis.sources.counters import extract
+from nanny_ops.diagnosis.sources.log_line import FAILURE
 from nanny_ops.diagnosis.sources.process_table import Process, guest_of, kernel_uptime, lasting, owns_kernel, processes
-from nanny_ops.diagnosis.sources.recent_logs import FAILURE, recent_lines
+from nanny_ops.diagnosis.sources.recent_logs import recent_lines
 from nanny_ops.diagnosis.sources.unit_table import unit_journal, unit_lines
 from nanny_ops.diagnosis.survey import Survey, optional
 

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.process_table import guest_of, processes
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
 from nanny_ops.diagnosis.sources.unit_table import failure_reason
 from nanny_ops.diagnosis.survey import Survey, optional
 

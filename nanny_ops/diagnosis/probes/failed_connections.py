@@ -9,10 +9,11 @@ from nanny_ops.diagnosis.sources import local_servers
 from nanny_ops.diagnosis.sources import socket_table as sockets
 from nanny_ops.diagnosis.sources.counters import known_time
 from nanny_ops.diagnosis.sources.local_servers import server_in
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.packet_rules import outgoing_block
 from nanny_ops.diagnosis.sources.process_table import identify, open_files
 from nanny_ops.diagnosis.sources.question_focus import focus
-from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, LogLine, journal_lines, logged
+from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, journal_lines, logged
 from nanny_ops.diagnosis.sources.unit_table import is_failing, is_stopped, is_system, stem, unit_lines, units
 from nanny_ops.diagnosis.survey import Survey, optional, shared
 from nanny_ops.diagnosis.suspected_changes import is_superseded

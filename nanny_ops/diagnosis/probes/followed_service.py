@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.decisive_line import gravity
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.question_focus import focus, state_age
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
 from nanny_ops.diagnosis.sources.unit_table import Unit, installed, is_failing, is_skipped, unit_lines, units
 from nanny_ops.diagnosis.sources.unit_trails import trails
 from nanny_ops.diagnosis.survey import Survey, optional

@@ -6,9 +6,10 @@ from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources.counters import extract
+from nanny_ops.diagnosis.sources.log_line import FAILURE, LogLine
 from nanny_ops.diagnosis.sources.process_table import lasting, owns_kernel
 from nanny_ops.diagnosis.sources.question_focus import is_named
-from nanny_ops.diagnosis.sources.recent_logs import FAILURE, LogLine, kernel_lines, logged, recent_lines
+from nanny_ops.diagnosis.sources.recent_logs import kernel_lines, logged, recent_lines
 from nanny_ops.diagnosis.sources.service_parts import upgrade_of
 from nanny_ops.diagnosis.sources.unit_table import stem, units
 from nanny_ops.diagnosis.survey import Survey, Unchecked, optional

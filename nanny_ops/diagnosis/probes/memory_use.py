@@ -8,9 +8,10 @@ from nanny_ops.diagnosis.measure import Bytes, Probe, Seconds, Share, ratio
 from nanny_ops.diagnosis.sources import control_groups as groups
 from nanny_ops.diagnosis.sources.activity import active, machine
 from nanny_ops.diagnosis.sources.counters import extract, numbers
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.process_table import guest_of, kernel_uptime, lasting, owns_kernel
 from nanny_ops.diagnosis.sources.proxmox_api import guest_status
-from nanny_ops.diagnosis.sources.recent_logs import DAY, LogLine, kernel_lines
+from nanny_ops.diagnosis.sources.recent_logs import DAY, kernel_lines
 from nanny_ops.diagnosis.survey import MALFORMED, Place, Survey, Unchecked, optional
 from nanny_ops.diagnosis.topics import is_bygone
 

@@ -8,12 +8,13 @@ from pathlib import PurePosixPath
 
 from nanny_ops.diagnosis.measure import Probe
 from nanny_ops.diagnosis.sources.counters import extract, known_time
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.mount_table import Mount, fstab, mount_of, mount_points, mounts, statfs
 from nanny_ops.diagnosis.sources.named_objects import belongs_to_system, denied_path
 from nanny_ops.diagnosis.sources.process_table import processes
 from nanny_ops.diagnosis.sources.proxmox_api import guest_devices
 from nanny_ops.diagnosis.sources.question_focus import focus, is_named
-from nanny_ops.diagnosis.sources.recent_logs import LogLine, kernel_lines, logged, path_in
+from nanny_ops.diagnosis.sources.recent_logs import kernel_lines, logged, path_in
 from nanny_ops.diagnosis.sources.unit_table import is_system
 from nanny_ops.diagnosis.survey import Output, Survey, optional
 

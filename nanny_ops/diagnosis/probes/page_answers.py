@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from nanny_ops.diagnosis.catalogue.visit import REQUEST_SECONDS
-from nanny_ops.diagnosis.measure import Probe, Seconds
+from nanny_ops.diagnosis.measure import MAX_TEXT, Probe, Seconds
 from nanny_ops.diagnosis.sources import decisive_line, local_servers, named_objects
 from nanny_ops.diagnosis.sources.former_settings import differences
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.named_objects import Check
 from nanny_ops.diagnosis.sources.own_pages import upstream_ports
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
 from nanny_ops.diagnosis.sources.unit_table import installed, is_failing, stem
 from nanny_ops.diagnosis.sources.unit_trails import Trail, trails
 from nanny_ops.diagnosis.sources.wrong_answers import Judged, judged
@@ -141,7 +141,7 @@ def _text(one: Judged, line: LogLine) -> str:
     """Return a line without our own request; another client, such as a proxy on the way, is part of the reason."""
     ours = re.escape(one.visit.page.listener.address)
     text = re.sub(rf', (?:server|host): [^,]*|, client: {ours}\b|, request: "[^"]*"', "", line.text)
-    return text if text.startswith("PHP ") else decisive_line.shortened(LogLine(line.source, text)).text
+    return text if text.startswith("PHP ") else decisive_line.shortened(LogLine(line.source, text), MAX_TEXT).text
 
 
 def _described(one: Judged) -> str:

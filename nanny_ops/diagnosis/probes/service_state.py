@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources import unit_table
 from nanny_ops.diagnosis.sources.last_good_state import last_ran, unchanged_for
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.process_table import Process, kernel_uptime, processes
 from nanny_ops.diagnosis.sources.question_focus import concerns, focus, state_age, suspects
-from nanny_ops.diagnosis.sources.recent_logs import LogLine, logged, recent_lines
+from nanny_ops.diagnosis.sources.recent_logs import logged, recent_lines
 from nanny_ops.diagnosis.sources.socket_table import listening, owners, udp_owners
 from nanny_ops.diagnosis.sources.unit_table import failure_reason, is_failing, unit_lines
 from nanny_ops.diagnosis.sources.unit_trails import trails

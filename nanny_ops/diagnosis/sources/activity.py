@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import ratio
 from nanny_ops.diagnosis.sources.counters import Interval, interval, numbers, sample
+from nanny_ops.diagnosis.sources.log_line import FAILURE
 from nanny_ops.diagnosis.sources.process_table import Process, lasting
-from nanny_ops.diagnosis.sources.recent_logs import FAILURE
 from nanny_ops.diagnosis.sources.unit_table import unit_lines
 from nanny_ops.diagnosis.survey import Survey, shared
 

@@ -6,7 +6,8 @@ from posixpath import basename
 
 from nanny_ops.diagnosis.sources.changed_files import file_times
 from nanny_ops.diagnosis.sources.counters import extract, known_time
-from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, LogLine, journal_lines
+from nanny_ops.diagnosis.sources.log_line import LogLine
+from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, journal_lines
 from nanny_ops.diagnosis.sources.unit_table import is_system, unit_lines
 from nanny_ops.diagnosis.survey import Output, Survey, optional
 

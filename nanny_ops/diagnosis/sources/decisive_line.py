@@ -1,11 +1,10 @@
-"""Pick the line of a log that says why a program failed."""
+"""Pick the line of a log that says why a program failed, for a diagnosis and for the evidence of a patch."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from nanny_ops.diagnosis.measure import MAX_TEXT
-from nanny_ops.diagnosis.sources.recent_logs import FAILURE, LogLine
+from nanny_ops.diagnosis.sources.log_line import FAILURE, LogLine
 
 #: The gravity of a warning, of an error, and of an error that ends a program or a request.
 WARNING, ERROR, FATAL = 1, 2, 4
@@ -23,11 +22,13 @@ _FATAL = re.compile(
     r"(?i)\b(?:fatal|emerg|crit|critical|panic|panicked|uncaught|unhandled|segfault|segmentation fault|core dumped)\b"
     r"|\[(?:F|FTL)\]"
 )
+#: A server logs the crash of a worker as a mere warning.
+_WORKER_CRASH = re.compile(r"\bSIG(?:SEGV|ABRT|ILL|BUS)\b")
 _ERROR = re.compile(
     rf"(?i)(?<![\w/.-])(?:{FAILURE}|err\b|exception|couldn't|timed out|bad |reject|deferred|bounced|forbidden|mismatch"
     r"|unauthori[sz]ed|unavailable|unreachable|undefined|illegal|incorrect|corrupt|expired|exceed|too (?:many|large)"
     r"|no (?:matching|space|permission)|not (?:permitted|allowed|supported|authori[sz]ed|available|valid|exist)"
-    r"|(?-i:not in [A-Z]))"
+    r"|incompatible|read-only file system|(?-i:not in [A-Z]))"
     r"(?!\d|[\w-]*(?:[/_]|\.\w|[=:] ?(?:0|null|nil|none|false)\b))|\[E\]|\bOOM\b"
 )
 #: A reason, as opposed to the mere report of a failure.
@@ -38,18 +39,29 @@ _REASON = re.compile(
     r"|(?-i:\bE[A-Z]{4,}\b(?<!ERROR)(?<!EMERG)(?<!ENGINE))"
 )
 _MILD = re.compile(r"(?i)\b(?:warn|warning|\w+Warning|notice|note|info|debug)\b|\[[WI]\]|deprecat")
-#: Lines that only report the end, or that every working server logs.
+#: Lines that only announce a reason or report the end, or that every working server logs.
 _EMPTY = re.compile(
     r"(?i)Failed to start \S+(?:\.service| - )|Failed with result|Failed to start [^:]*\.$|process exited|^Traceback"
     r"|repeated too quickly|failed to boot|\baborting\W*$|test failed$|Action '.*' failed|log may have more|AH00558"
     r"|^see .* for details|during handling of|the above exception|\b0 (?:errors|fail)|favicon\.ico|robots\.txt"
-    r"|^(?:Start|Stopp)(?:ed|ing) \S+\.service(?: - |\.*$)"
+    r"|^(?:Start|Stopp)(?:ed|ing) \S+\.service(?: - |\.*$)|^\*{3} FATAL CONFIG FILE ERROR"
 )
 #: What stray visitors cause too, so that it is at most a warning.
 _STRAY = re.compile(
     r'(?i)(?:open|stat)\(\) "[^"]*" failed \(2: .*client: |script .* not found or unable|File does not exist: '
     r"|SSL_(?:do_handshake|read)(?!.*upstream)|invalid user .* port |kex_exchange_identification"
 )
+#: The lines of systemd in a log that names no sources, except those on why it could not run a program.
+_OF_SYSTEMD = re.compile(
+    r"(Start|Stopp|Reload)(ing|ed) |Failed to start |Reload failed |\S+\.service: (?!Failed (at|to))"
+)
+#: What databases and others log, often as an error, when they are merely restarted.
+_OF_RESTART = re.compile(r"administrator command|system is (starting up|shutting down)|SIGTERM|signal 15")
+_OF_ANOTHER = re.compile(
+    r"(?i)connect(ion|ing|\(\))?\b.{0,200}(refused|fail|reset)|(not|can't|unable to|failed to) connect|ECONNREFUSED"
+    r"|upstream (prematurely|timed out)|no (live upstreams|server available)|dependency failed"
+)
+_INABILITY = re.compile(r"(?i)cannot|can't|could not|unable to")
 
 
 def gravity(text: str) -> int:
@@ -58,12 +70,25 @@ def gravity(text: str) -> int:
         return 0
     if _STRAY.search(text):
         return WARNING
+    if _WORKER_CRASH.search(text):
+        return FATAL
     fatal, mild = _FATAL.search(text), _MILD.search(text[:80])
     if _EXCEPTION.match(text) or (fatal and not (mild and mild.start() < fatal.start())):
         return FATAL + bool(_REASON.search(text))
     if not (error := _ERROR.search(text)):
         return WARNING if mild and mild[0].lower().startswith(("warn", "[w")) and "deprecat" not in text.lower() else 0
     return WARNING if mild and mild.start() <= error.start() else ERROR + bool(_REASON.search(text))
+
+
+def says_what_failed(text: str) -> bool:
+    """Return whether a line tells more than that there is an error."""
+    level = gravity(text)
+    return level > ERROR or (level == ERROR and _INABILITY.search(text) is not None)
+
+
+def blames_another(text: str) -> bool:
+    """Return whether a line says that another service does not answer, so that the cause lies there."""
+    return _OF_ANOTHER.search(text) is not None
 
 
 def first_error(lines: Sequence[LogLine]) -> LogLine | None:
@@ -119,10 +144,42 @@ def reason_of(journal: Sequence[LogLine]) -> LogLine | None:
     return crash or next((line for line in reversed(lines) if line.text[:1].strip()), None)
 
 
-def shortened(line: LogLine) -> LogLine:
-    """Leave out what precedes the error in a long line, whose end would otherwise be cut off in an answer."""
+def since_change(earlier: Iterable[str], texts: Sequence[str], *, has_ended: bool = False) -> str:
+    """Return the line that explains a failure after a change; empty if none does.
+
+    A message that the log had ``earlier`` is never that, nor is a warning. Without any error, it is the last line of a
+    program that has ended, by systemd's word or ``has_ended``.
+    """
+    known = {_shape(text) for text in earlier}
+    lines, exits = [], []
+    for text in texts:
+        is_new = _shape(text) not in known
+        if _OF_SYSTEMD.match(text):
+            lines.append(LogLine("systemd", text))  # old or new, it divides the log into runs
+            if is_new and "Main process exited" in text:
+                exits.append(text)
+        elif is_new and not _OF_RESTART.search(text):
+            lines.append(LogLine("", text))
+    has_failed = any(line.source and "Failed with result" in line.text for line in lines)
+    reason = reason_of(lines) if has_ended or exits or has_failed else None
+    latest = latest_error([line for line in lines if not line.source])
+    for line in (reason, latest):
+        if line and (gravity(line.text) >= ERROR or CRASH.search(line.text)):
+            return line.text
+    if reason and (has_ended or exits):
+        return reason.text
+    return exits[-1] if exits else ""
+
+
+def _shape(text: str) -> str:
+    """Return a line without what differs between two occurrences of the same message."""
+    return re.sub(r"\d+", "0", text.strip()[:300])
+
+
+def shortened(line: LogLine, width: int) -> LogLine:
+    """Leave out what precedes the error in a long line, whose end would otherwise be cut off at ``width``."""
     error = _ERROR.search(line.text, _HEAD)
-    cut = min(error.start() - 10, len(line.text.partition(", client: ")[0]) - MAX_TEXT + _HEAD + 5) if error else 0
+    cut = min(error.start() - 10, len(line.text.partition(", client: ")[0]) - width + _HEAD + 5) if error else 0
     return replace(line, text=f"{line.text[:_HEAD]} ... {line.text[cut:]}") if cut > _HEAD + 5 else line
 
 

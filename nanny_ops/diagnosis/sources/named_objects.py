@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from nanny_ops.diagnosis import catalogue
 from nanny_ops.diagnosis.sources import local_servers
 from nanny_ops.diagnosis.sources.counters import extract
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.unit_table import Unit, is_failing
 from nanny_ops.diagnosis.survey import Output, Survey, Unchecked
 from nanny_ops.errors import CommandRefused

@@ -2,21 +2,16 @@
 
 import re
 import shlex
-from dataclasses import dataclass
 from datetime import datetime
 
 from nanny_ops.diagnosis.sources.counters import clock, extract, known_time
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.survey import Output, Place, Survey, Unchecked, optional, shared
 
 JOURNAL = "journalctl -q --no-pager -o short-unix"
 RECENT_MINUTES = 30
 MAX_FILES = 12
 DAY = 86400
-#: Words of a line that reports a failure.
-FAILURE = (
-    r"error|fatal|emerg|panic|fail|invalid|unknown|unrecognized|cannot|can't|could not|unable|denied|no such|not found"
-    r"|missing|in use|refused|no longer|unsupported"
-)
 #: Rotated and binary files, and logs that quote what others sent or ran.
 _IGNORED = (
     "[.](gz|xz|zst|[0-9]+|journal.?)$|tmp$|lastlog|faillog|access|nanny|/(apt|pve|vzdump|lxc|audit|sysstat)/"
@@ -24,18 +19,6 @@ _IGNORED = (
 )
 _PROBLEM = "error|fail|fatal|emerg|denied|cannot|can.t|could not|unable|too many|no space|read-only|in use|not valid"
 _KERNEL = "oom-kill:|memory: usage|error|read-only|corrupt|unit hang|denied|blocked for|table full|shut"
-
-
-@dataclass(frozen=True)
-class LogLine:
-    """A message with its program or file, and its age in seconds where the line has a time."""
-
-    source: str
-    text: str
-    age: float | None = None
-
-    def __str__(self) -> str:
-        return f"{self.source}: {self.text}"
 
 
 def journal_lines(output: Output, time: float | None) -> list[LogLine]:

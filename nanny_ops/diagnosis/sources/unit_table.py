@@ -5,8 +5,9 @@ import shlex
 
 from nanny_ops.diagnosis.sources.counters import known_time
 from nanny_ops.diagnosis.sources.decisive_line import reason_of
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.package_history import package_changes
-from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, LogLine, journal_lines
+from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, journal_lines
 from nanny_ops.diagnosis.survey import Output, Survey, optional, shared
 
 Unit = dict[str, str]

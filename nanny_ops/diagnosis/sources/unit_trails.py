@@ -6,13 +6,15 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
+from nanny_ops.diagnosis.measure import MAX_TEXT
 from nanny_ops.diagnosis.sources import decisive_line, local_servers, named_objects, proxy_routes
 from nanny_ops.diagnosis.sources.counters import extract, known_time
 from nanny_ops.diagnosis.sources.decisive_line import gravity
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.named_objects import Check
 from nanny_ops.diagnosis.sources.process_table import open_files, processes
 from nanny_ops.diagnosis.sources.question_focus import concerns, focus, question_words, state_age, suspects
-from nanny_ops.diagnosis.sources.recent_logs import DAY, JOURNAL, LogLine, journal_lines
+from nanny_ops.diagnosis.sources.recent_logs import DAY, JOURNAL, journal_lines
 from nanny_ops.diagnosis.sources.unit_table import (
     Unit,
     installed,
@@ -96,7 +98,7 @@ def trails(survey: Survey) -> dict[str, Trail]:
 def _checked(survey: Survey, trail: Trail) -> Trail:
     journal = unit_lines(survey, trail.unit["Id"]) if is_failing(trail.unit) else []
     text = trail.line.text if trail.line else ""
-    line = trail.line and decisive_line.shortened(trail.line)
+    line = trail.line and decisive_line.shortened(trail.line, MAX_TEXT)
     return replace(trail, line=line, check=named_objects.check(survey, trail.unit, trail.user, text, journal))
 
 

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field, replace
 from posixpath import dirname
 
 from nanny_ops.diagnosis.sources.counters import extract
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.named_objects import is_plain, may_read
 from nanny_ops.diagnosis.sources.own_pages import Page, pages
-from nanny_ops.diagnosis.sources.recent_logs import LogLine, recent_lines
+from nanny_ops.diagnosis.sources.recent_logs import recent_lines
 from nanny_ops.diagnosis.sources.unit_trails import NO_LOGS, held_logs, message_of, trails
 from nanny_ops.diagnosis.survey import Survey, Unchecked, optional, shared
 

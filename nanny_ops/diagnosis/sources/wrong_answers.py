@@ -10,9 +10,9 @@ from nanny_ops.diagnosis.page_flaws import HEAD, flaw_of
 from nanny_ops.diagnosis.sources import decisive_line, local_servers, proxy_routes
 from nanny_ops.diagnosis.sources.decisive_line import ERROR, gravity
 from nanny_ops.diagnosis.sources.last_good_state import comparison
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.proxy_routes import Address
 from nanny_ops.diagnosis.sources.question_focus import focus
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
 from nanny_ops.diagnosis.sources.socket_table import is_loopback
 from nanny_ops.diagnosis.sources.unit_trails import trails
 from nanny_ops.diagnosis.sources.visits import Answer, Visit, Window, visits

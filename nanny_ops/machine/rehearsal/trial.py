@@ -10,9 +10,10 @@ import msgspec
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item, Profile
+from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import probe, step_script
-from nanny_ops.machine.procedure.health import evidence, judgement, log_line, result
+from nanny_ops.machine.procedure.health import evidence, judgement, result
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -172,7 +173,7 @@ def _output_of(done: RunResult) -> SavedEvidence:
     """Return the end of what the package manager printed, which goes with the clone."""
     text = masked_end(done.done.stdout if done.done else b"", 64 * 1024).decode("utf-8", "replace")
     lines = [plain(line) for line in text.splitlines() if not line.startswith(("nanny-note ", "["))]
-    line = log_line.decisive([], lines)[:512]
+    line = decisive_line.since_change([], lines, has_ended=True)[:512]
     return SavedEvidence(subject="apt", kind="log", text="\n".join(lines)[-evidence.MAX_TEXT :], line=line)
 
 

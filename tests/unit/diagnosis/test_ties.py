@@ -2,8 +2,8 @@
 
 import pytest
 
+from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.package_history import Change
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
 from nanny_ops.diagnosis.sources.service_parts import Parts, by_name
 from nanny_ops.diagnosis.ties import Strength, ties
 

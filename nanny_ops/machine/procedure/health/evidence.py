@@ -4,8 +4,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import container_suspects, log_line, shell, suspects
+from nanny_ops.machine.procedure.health import container_suspects, shell, suspects
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
@@ -56,12 +57,12 @@ def in_order(said: Sequence[Said], failing: Sequence[str]) -> list[Said]:
     What other services say counts only if the failure may come from them: a page fails, or a service blames another.
     """
     own = [one for one in said if one.unit in (*failing, "")]
-    if any(not one.unit or log_line.blames_another(one.evidence.line) for one in own):
-        own += [one for one in said if one not in own and _shows_cause(one, log_line.VAGUE)]
+    if any(not one.unit or decisive_line.blames_another(one.evidence.line) for one in own):
+        own += [one for one in said if one not in own and _has_own_error(one)]
 
     def place(one: Said) -> tuple[bool, bool, bool, int]:
         line = one.evidence.line
-        return not line, not _is_clue(one), one.unit not in failing, log_line.clarity(line)
+        return not line, not _is_clue(one), one.unit not in failing, -decisive_line.gravity(line)
 
     return sorted(own, key=place)
 
@@ -78,12 +79,15 @@ def trail(said: Sequence[Said], failing: Sequence[str], neighbours: Sequence[str
 
 def _is_clue(one: Said) -> bool:
     """Return whether evidence shows the cause itself; a page must say more than that there is an error."""
-    return _shows_cause(one, log_line.VAGUE + 1 if one.unit else log_line.VAGUE - 1)
-
-
-def _shows_cause(one: Said, clarity: int) -> bool:
     line = one.evidence.line
-    return bool(line) and log_line.clarity(line) <= clarity and not log_line.blames_another(line)
+    if not line or decisive_line.blames_another(line):
+        return False
+    return bool(one.unit) or decisive_line.says_what_failed(line)
+
+
+def _has_own_error(one: Said) -> bool:
+    line = one.evidence.line
+    return decisive_line.gravity(line) >= decisive_line.ERROR and not decisive_line.blames_another(line)
 
 
 def _neighbours(before: Look, now: Look, failing: Sequence[str]) -> list[str]:
@@ -136,7 +140,7 @@ def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) ->
         earlier, mark, text = answer.output.partition("\n--\n")
         if mark and text.strip():
             has_ended = not now.has_systemd and name not in running
-            line = log_line.decisive(earlier.splitlines(), text.splitlines(), has_ended=has_ended)
+            line = decisive_line.since_change(earlier.splitlines(), text.splitlines(), has_ended=has_ended)
             yield Said(name, _evidence(subject, "log", text, line))
 
 

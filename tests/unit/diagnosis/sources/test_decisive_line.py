@@ -2,9 +2,9 @@
 
 import pytest
 
-from nanny_ops.diagnosis.measure import printable
-from nanny_ops.diagnosis.sources.decisive_line import WARNING, gravity, latest_error, reason_of, shortened
-from nanny_ops.diagnosis.sources.recent_logs import LogLine
+from nanny_ops.diagnosis.measure import MAX_TEXT, printable
+from nanny_ops.diagnosis.sources.decisive_line import WARNING, gravity, latest_error, reason_of, shortened, since_change
+from nanny_ops.diagnosis.sources.log_line import LogLine
 
 END = [
     "* a.service: Main process exited, code=exited, status=1/FAILURE",
@@ -49,19 +49,75 @@ LOGS = {
         "=a.service: Failed to locate executable /opt/a: No such file or directory",
         "a.service: Failed at step EXEC",
     ],
+    "postgresql": [
+        "=FATAL:  could not create shared memory segment: No space left on device",
+        "LOG:  database system is shut down",
+        "pg_ctl: could not start server",
+    ],
+    "redis": [
+        "*** FATAL CONFIG FILE ERROR (Redis 7.0.15) ***",
+        "Reading the configuration file, at line 2",
+        ">>> 'legacy yes'",
+        "=Bad directive or wrong number of arguments",
+    ],
+    "last words": ["reading shop.conf", "=the setting legacy_cart has been removed"],
     "earlier attempt": ["fatal: old reason", *END, "* Starting a.service...", "=listen: bad port"],
 }
 
 
 def parsed(texts: list[str]) -> list[LogLine]:
     texts = [text.removeprefix("=") for text in texts]
-    return [LogLine("systemd" if text[0] == "*" else "a", text.removeprefix("* "), 5) for text in texts]
+    return [LogLine("systemd" if text.startswith("* ") else "a", text.removeprefix("* "), 5) for text in texts]
 
 
 @pytest.mark.parametrize("name", LOGS)
 def test_reason_of_picks_the_decisive_log_line(name: str) -> None:
     expected = parsed([text for text in LOGS[name] if text[0] == "="])
     assert [reason_of(parsed([*LOGS[name], *END, "* Failed to start a.service - A."]))] == expected
+
+
+@pytest.mark.parametrize("name", LOGS)
+def test_the_evidence_of_a_patch_has_the_same_line_as_a_diagnosis(name: str) -> None:
+    (expected,) = parsed([text for text in LOGS[name] if text[0] == "="])
+    assert since_change([], [line.text for line in parsed([*LOGS[name], *END])]) == expected.text
+
+
+@pytest.mark.parametrize("name", ["gunicorn", "java", "node", "nginx", "mariadb", "postgresql", "redis"])
+def test_a_log_file_without_the_lines_of_systemd_has_that_line_too(name: str) -> None:
+    (expected,) = parsed([text for text in LOGS[name] if text[0] == "="])
+    assert since_change([], [line.text for line in parsed(LOGS[name])]) == expected.text
+
+
+def test_a_program_that_ends_without_a_word_is_explained_by_its_exit() -> None:
+    texts = [line.text for line in parsed(END)]
+    assert since_change([], texts) == texts[0]
+    assert since_change(texts, texts) == ""
+
+
+def test_the_error_of_a_running_service_counts_though_an_earlier_run_failed_without_one() -> None:
+    texts = [line.text for line in parsed(["loading", *END, "* Started a.service - A.", "KeyError: 'cart'"])]
+    assert since_change([], texts) == "KeyError: 'cart'"
+
+
+def test_a_line_that_the_log_had_before_the_patch_is_not_the_cause() -> None:
+    old, cause = "12:00 error: peer 7 not found", "fatal: no key"
+    assert since_change([old], [cause, old.replace("7", "9"), "app.service: Failed with result"]) == cause
+
+
+def test_what_a_database_logs_at_its_restart_is_not_the_cause() -> None:
+    assert since_change([], ["FATAL:  terminating connection due to administrator command"]) == ""
+
+
+def test_a_crash_of_a_worker_is_a_cause_and_a_warning_of_what_may_fail_is_none() -> None:
+    crash = "WARNING: [pool www] child 812 exited on signal 11 (SIGSEGV) after 2 seconds from start"
+    assert since_change([], [crash, "NOTICE: [pool www] child 815 started"]) == crash
+    assert since_change([], ["# WARNING Memory overcommit must be enabled! Without it, a save may fail"]) == ""
+
+
+def test_without_systemd_the_last_words_of_a_daemon_that_has_ended_are_quoted() -> None:
+    lines = ["reading shop.conf", "the setting legacy_cart has been removed"]
+    assert (since_change([], lines, has_ended=True), since_change([], lines)) == (lines[1], "")
+    assert since_change(lines, lines, has_ended=True) == ""
 
 
 def test_a_line_that_announces_the_reason_is_joined_with_it() -> None:
@@ -82,4 +138,4 @@ def test_a_refusal_without_the_word_error_counts() -> None:
 
 def test_the_reason_at_the_end_of_a_long_line_reaches_the_answer() -> None:
     [line] = parsed([f"A87: {'delays=0.02/0.1/0.13/0, ' * 10}status=deferred (no mechanism available)"])
-    assert printable(shortened(line).text).endswith("status=deferred (no mechanism available)")
+    assert printable(shortened(line, MAX_TEXT).text).endswith("status=deferred (no mechanism available)")

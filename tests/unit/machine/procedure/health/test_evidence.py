@@ -1,9 +1,9 @@
-"""Which line explains a failure, and to which packages it leads."""
+"""Which evidence explains a failure, and to which packages it leads."""
 
 import pytest
 
 from nanny_ops.machine.procedure import network_probe
-from nanny_ops.machine.procedure.health import evidence, log_line, suspects
+from nanny_ops.machine.procedure.health import evidence, suspects
 from nanny_ops.machine.procedure.health.evidence import Said
 from nanny_ops.protocol.patch_report import SavedEvidence
 
@@ -18,27 +18,6 @@ def said(unit: str, line: str) -> Said:
 
 def named(rows: list[str], line: str = "") -> list[tuple[str, str]]:
     return [(one.name, one.why) for one in suspects.rank(rows, CHANGED, said("", line).evidence if line else None)]
-
-
-def test_a_line_that_the_log_had_before_the_patch_is_not_the_cause() -> None:
-    old, cause = "12:00 error: peer 7 not found", "fatal: no key"
-    assert log_line.decisive([old], [cause, old.replace("7", "9"), "app.service: Failed with result"]) == cause
-
-
-def test_what_a_database_logs_at_its_restart_is_not_the_cause() -> None:
-    assert log_line.decisive([], ["FATAL:  terminating connection due to administrator command"]) == ""
-
-
-def test_a_crash_of_a_worker_is_a_cause_and_a_warning_of_what_may_fail_is_none() -> None:
-    crash = "WARNING: [pool www] child 812 exited on signal 11 (SIGSEGV) after 2 seconds from start"
-    assert log_line.decisive([], [crash, "NOTICE: [pool www] child 815 started"]) == crash
-    assert log_line.decisive([], ["# WARNING Memory overcommit must be enabled! Without it, a save may fail"]) == ""
-
-
-def test_without_systemd_the_last_words_of_a_daemon_that_has_ended_are_quoted() -> None:
-    lines = ["reading shop.conf", "the setting legacy_cart has been removed"]
-    assert (log_line.decisive([], lines, has_ended=True), log_line.decisive([], lines)) == (lines[1], "")
-    assert log_line.decisive(lines, lines, has_ended=True) == ""
 
 
 def test_the_application_behind_a_failing_page_explains_it_and_not_the_proxy() -> None:
