@@ -20,7 +20,7 @@ from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
-from nanny_ops.control.patching.store import unprotected_store
+from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.settings import Settings
@@ -74,7 +74,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
     tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
-    doubtful = unprotected_store.doubtful(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
+    doubtful = caveat_store.doubtful(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,

@@ -19,14 +19,14 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.order_kind import record_of
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import cve, loss, options, unprotected
+from nanny_ops.control.patching import caveats, cve, options
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
-from nanny_ops.control.patching.store.unprotected_store import LOST, of_parents
+from nanny_ops.control.patching.store.caveat_store import LOST, of_parents
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.operation import OPEN, Status
@@ -189,8 +189,8 @@ def detail(tx: Tx, batch: Batch) -> PatchBatch:
     return replace(
         to_response(batch, counted),
         waiting=waiting,
-        unprotected=sum(map(bool, map(unprotected.cause_of, orders))),
-        lost=sum(map(bool, map(loss.text_of, orders))),
+        unprotected=sum(bool(result.unprotected) for result in map(caveats.of, orders)),
+        lost=sum(bool(result.lost) for result in map(caveats.of, orders)),
         verdict_counts=verdicts.count(map(patch_verdict.of, orders)),
         targets=[_target(item) for item in orders],
         skipped=[Skipped(**item) for item in batch.skipped],
@@ -298,8 +298,8 @@ def _target(order: StoredOrder) -> BatchTarget:
         outcome=order.outcome,
         reason=order.reason,
         package_count=order.result_as(PatchSummary).package_count,
-        unprotected=unprotected.cause_of(order),
-        lost=loss.text_of(order),
+        unprotected=caveats.of(order).unprotected,
+        lost=caveats.of(order).lost,
         verdict=patch_verdict.of(order),
     )
 

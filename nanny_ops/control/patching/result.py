@@ -14,17 +14,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import (
-    cve,
-    image,
-    kept_back,
-    loss,
-    offered,
-    package,
-    snapshot_update,
-    status_update,
-    unprotected,
-)
+from nanny_ops.control.patching import caveats, cve, image, kept_back, offered, package, snapshot_update, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
@@ -180,13 +170,13 @@ def ingest(
         return Ingested(order, f"The order has ended as {order.status}; its first result is kept.", False)
     _emit_rest(tx, order, metadata.report, outputs, now)
     kept = _kept(order, metadata, receipt) | image.summary(order, metadata.report)
-    if cause := _cleaned(unprotected.cause_in(order, metadata, outcome)):
-        kept["unprotected"], reason = cause, f"{reason} {unprotected.WORDS}: {cause}".strip()
+    if cause := _cleaned(caveats.why_unprotected(order, metadata, outcome)):
+        kept["unprotected"], reason = cause, f"{reason} {caveats.UNPROTECTED}: {cause}".strip()
     changes = [_plain(change) for change in metadata.package_list]
     found = status_update.remember_installed(tx, order, metadata, now)
     if outcome in GOOD and (still_open := _left_open(tx, order)):
         to, outcome, reason = Status.FAILED, Outcome.PARTIAL, f"{still_open} {reason}".strip()
-    if lost := _cleaned(loss.text_in(metadata.report, outcome)):
+    if lost := _cleaned(caveats.what_is_lost(metadata.report, outcome)):
         kept["lost"] = lost
     changes, found = _rated(tx, order, changes, found)
     # The packages of a release that the guest did not get or keep are no updates of its present one.

@@ -14,7 +14,7 @@ from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.tables.schedule import offline_orders, schedule_runs, schedules
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.store.patch_status_store import target_key
-from nanny_ops.control.patching.store import unprotected_store
+from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import OPEN
 
@@ -94,8 +94,8 @@ def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Chil
         _MODE,
         agents.c.hostname,
         _GUEST.scalar_subquery(),
-        unprotected_store.CAUSE,
-        unprotected_store.LOST,
+        caveat_store.CAUSE,
+        caveat_store.LOST,
         operations.c.agent_id,
         _SCOPE,
         operations.c.request["dry_run_probes"].as_boolean(),

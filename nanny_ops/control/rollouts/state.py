@@ -9,7 +9,7 @@ from typing import Any, Self
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import loss, unprotected
+from nanny_ops.control.patching import caveats
 from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -80,11 +80,11 @@ class Run:
 
     def unprotected(self) -> list[StoredOrder]:
         """Return its patches that ran without the protection that it asks for."""
-        return [] if self.request.policy.protect == "none" else unprotected.of_parent(self.tx, self.order.id)
+        return [] if self.request.policy.protect == "none" else caveats.unprotected_patches(self.tx, self.order.id)
 
     def remarks(self) -> str:
         """Return a sentence that names its unprotected targets, after a space; empty if it has none."""
-        return unprotected.sentence(self.unprotected())
+        return caveats.sentence(caveats.UNPROTECTED, self.unprotected())
 
     def save(self) -> None:
         """Write the progress."""
@@ -114,8 +114,8 @@ class Run:
         self.progress.state, self.progress.bake_until, self.progress.approval_expires_at = state, None, None
         self.progress.reason_code = None
         tested_store.drop(self.tx, self.order.id)
-        bare, lost = self.unprotected(), loss.of_parent(self.tx, self.order.id)
-        reason += unprotected.sentence(bare) + loss.sentence(lost)
+        bare, lost = self.unprotected(), caveats.patches_with_loss(self.tx, self.order.id)
+        reason += caveats.sentence(caveats.UNPROTECTED, bare) + caveats.sentence(caveats.LOST, lost)
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}
         self.order = lifecycle.move(self.tx, self.order, status, self.now, **values)
         marks = {name: len(found) for name, found in (("unprotected", bare), ("lost", lost)) if found}

@@ -9,7 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.control.patching import loss, unprotected
+from nanny_ops.control.patching import caveats
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run, request_of
@@ -70,8 +70,8 @@ def targets(
     """Return a page of a rollout's targets in order, and the total. Raises NotFound."""
     order = order_service.get(tx, person, rollout_id, "rollout")
     found, total = rollout_store.target_page(tx, order.id, limit, offset, state, ring)
-    causes = {child.id: unprotected.cause_of(child) for child in _unprotected(tx, order)}
-    losses = {child.id: loss.text_of(child) for child in loss.of_parent(tx, order.id)}
+    causes = {child.id: caveats.of(child).unprotected for child in _unprotected(tx, order)}
+    losses = {child.id: caveats.of(child).lost for child in caveats.patches_with_loss(tx, order.id)}
     same = ("ring", "name", "node", "state", "step", "outcome", "reason", "orders")
     return [
         RolloutTarget(
@@ -127,13 +127,13 @@ def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
         started_at=stamp_optional(order.started_at),
         finished_at=stamp_optional(order.finished_at),
         unprotected=len(_unprotected(tx, order)),
-        lost=len(loss.of_parent(tx, order.id)),
+        lost=len(caveats.patches_with_loss(tx, order.id)),
         verdict_counts=rollout_store.verdict_counts(tx, order.id),
     )
 
 
 def _unprotected(tx: Tx, order: StoredOrder) -> list[StoredOrder]:
-    return [] if request_of(order).policy.protect == "none" else unprotected.of_parent(tx, order.id)
+    return [] if request_of(order).policy.protect == "none" else caveats.unprotected_patches(tx, order.id)
 
 
 def _ring_state(progress: Progress, number: int) -> RingState:

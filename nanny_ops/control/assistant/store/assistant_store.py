@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, metrics, operations, packages
 from nanny_ops.control.db.tables.patch import order_events
 from nanny_ops.control.db.tables.proxmox import usage_days
-from nanny_ops.control.patching.store.unprotected_store import CAUSE
+from nanny_ops.control.patching.store.caveat_store import CAUSE
 
 #: Values that a query names at most; beyond that the caller filters.
 MAX_KEYS_PER_QUERY = 500

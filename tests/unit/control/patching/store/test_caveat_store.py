@@ -1,6 +1,6 @@
 """Finding the patches that ran without their protection."""
 
-from nanny_ops.control.patching.store import unprotected_store
+from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.protocol.patch_report import Protection
 from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
 
@@ -9,10 +9,10 @@ def test_unprotected_orders_are_found_by_parent_team_and_time(sim: SimulatedFlee
     sim.machines["db"].protection = Protection(why_not="No space.")
     key, began = sim.start(policy={"mode": "apply", "protect": "prefer-snapshot"}), sim.now
     sim.run()
-    found = sim.database.read_now(lambda tx: unprotected_store.of_parents(tx, [key, "other"]))
+    found = sim.database.read_now(lambda tx: caveat_store.of_parents(tx, [key, "other"]))
     assert ([order.request["name"] for order in found[key]], found["other"]) == (["db"], [])
 
     def recent(team: str, since: int) -> int:
-        return len(sim.database.read_now(lambda tx: unprotected_store.doubtful(tx, [team], since, 5)))
+        return len(sim.database.read_now(lambda tx: caveat_store.doubtful(tx, [team], since, 5)))
 
     assert (recent(TEAM, began), recent("other", began), recent(TEAM, sim.now)) == (1, 0, 0)
