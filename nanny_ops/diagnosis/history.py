@@ -16,6 +16,7 @@ from nanny_ops.diagnosis.suspected_changes import Suspect, changes, suspected
 from nanny_ops.diagnosis.ties import Strength, Tie, new_series
 from nanny_ops.protocol.diagnosis import Cause, PlanStep, TimelineEntry
 from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.text.plural import first_of
 
 #: Changes that are named for a finding or in a summary, and related ones in the timeline.
 MAX_NAMED, MAX_RELATED = 3, 4
@@ -138,4 +139,4 @@ def _summary(run: list[Change]) -> str:
 
 def _names(group: list[Change]) -> str:
     names = list(dict.fromkeys(change.name for change in group))
-    return ", ".join(names[:MAX_NAMED]) + (f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else "")
+    return first_of(names, MAX_NAMED)

@@ -7,7 +7,8 @@ from typing import Literal, NamedTuple, get_args
 
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.text.duration import in_words
+from nanny_ops.protocol.text.plural import first_of
 
 Level = Literal["degraded", "unknown", "failed", "warning", "pending", "success", "skipped"]
 #: ``outcome``: only a patch that ends badly stops the work. ``verdict``: so does a degraded or unknown target.
@@ -298,7 +299,7 @@ class TargetVerdict:
         first, broken = self.reasons[0], self.breakage.lines() if self.breakage else []
         lines = [first.entry.sentence if broken and first.code in _TOLD_BY_BREAKAGE else first.describe(), *broken]
         if self.discarded_seconds is not None:
-            lines.append(f"The rollback discarded what it wrote in {_span(self.discarded_seconds)}.")
+            lines.append(f"The rollback discarded what it wrote in {in_words(self.discarded_seconds)}.")
         return lines
 
     def lines(self) -> list[str]:
@@ -342,9 +343,3 @@ def in_order(counts: Mapping[Level, int] | Mapping[str, int]) -> dict[str, int]:
 def worst(counts: Mapping[str, int]) -> Level:
     """Return the worst level that has a target; ``success`` without any."""
     return next((level for level in LEVELS if counts.get(level)), "success")
-
-
-def _span(seconds: int) -> str:
-    if seconds < 120:
-        return counted(seconds, "second")
-    return counted(round(seconds / 60), "minute") if seconds < 7200 else counted(round(seconds / 3600), "hour")

@@ -21,6 +21,7 @@ from nanny_ops.cli.terminal import layout
 from nanny_ops.cli.terminal.value_format import label, written
 from nanny_ops.cli.terminal.value_format import moment as moment
 from nanny_ops.cli.terminal.value_format import printable as printable
+from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.clock import now, parse_stamp
 
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
@@ -28,7 +29,6 @@ Limit = Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Maximum
 #: A column: a key, or a key and the function that formats its value.
 Plain = str | tuple[str, Callable[[Any], Any]]
 #: Seconds of each unit of an age, the largest first.
-UNITS = ((86_400, "d"), (3600, "h"), (60, "min"))
 #: A generated id, and the prefix of it that is shown.
 FULL_ID = re.compile(r"\b([a-z]+-[0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b")
 #: Placeholder for an empty cell in a pipe, so that later columns keep their position.
@@ -127,11 +127,10 @@ def age(stamp: str | None, present: Callable[[], datetime] = now) -> str:
     if not stamp:
         return ""
     seconds = (present() - parse_stamp(stamp)).total_seconds()
-    for length, unit in UNITS:
-        if abs(seconds) >= length:
-            count = int(abs(seconds) // length)
-            return f"{count} {unit} ago" if seconds > 0 else f"in {count} {unit}"
-    return "now"
+    if abs(seconds) < 60:
+        return "now"
+    span = duration.describe(abs(seconds), 1)
+    return f"{span} ago" if seconds > 0 else f"in {span}"
 
 
 def flag(value: Any) -> str:

@@ -5,7 +5,9 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
+from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.clock import parse_stamp
+from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.text.units import size
 
 STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|\+00:00)")
@@ -44,8 +46,7 @@ def moment(stamp: str | None) -> str:
 
 def join_first(names: Sequence[str], limit: int, hint: str = "") -> str:
     """Join at most ``limit`` names and count the rest: ``a, b and 3 more``, followed by ``hint``."""
-    more = f" and {len(names) - limit} more{hint}" if len(names) > limit else ""
-    return ", ".join(names[:limit]) + more
+    return first_of(names, limit) + (hint if len(names) > limit else "")
 
 
 def printable(text: str) -> str:
@@ -55,12 +56,7 @@ def printable(text: str) -> str:
 
 def format_duration(seconds: float) -> str:
     """Format a duration in its two largest units: ``3 d 4 h``."""
-    left, words = int(seconds), []
-    for length, unit in ((86_400, "d"), (3600, "h"), (60, "min"), (1, "s")):
-        count, left = divmod(left, length)
-        if count:
-            words.append(f"{count} {unit}")
-    return " ".join(words[:2]) or "0 s"
+    return duration.describe(int(seconds))
 
 
 def _instant(value: float) -> str:

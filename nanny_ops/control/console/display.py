@@ -6,6 +6,7 @@ from datetime import datetime
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import from_seconds, parse_stamp
+from nanny_ops.protocol.text.duration import describe
 from nanny_ops.protocol.text.plural import counted
 
 _WORDS = {
@@ -22,7 +23,6 @@ TONES = {outcome.value: "bad" for outcome in Outcome} | {
 }
 #: Control characters, and those that reorder the text after them.
 _INVISIBLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\u202a-\u202e\u2066-\u2069]")
-_UNITS = ((86_400, "d"), (3600, "h"), (60, "min"))
 
 
 def tone(word: str | None) -> str:
@@ -53,11 +53,7 @@ def plural(count: int, noun: str) -> str:
 
 def duration(seconds: float, *, exact: bool = False) -> str:
     """Write a time span in its largest unit; ``exact`` adds the rest."""
-    for length, unit in _UNITS:
-        if seconds >= length:
-            rest = f" {duration(seconds % length, exact=True)}" if exact and seconds % length else ""
-            return f"{seconds // length:.0f} {unit}{rest}"
-    return f"{round(seconds, 1):g} s"
+    return describe(seconds, 4 if exact else 1)
 
 
 def instant(value: datetime | str | int | None) -> datetime | None:

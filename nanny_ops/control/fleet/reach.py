@@ -12,6 +12,7 @@ from functools import lru_cache
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.text.example_address import WHY, is_example
 
 
@@ -78,11 +79,10 @@ def summary(excluded: Mapping[str, str]) -> str:
     """Return a sentence about the hosts that a run excludes, empty if there are none."""
     if not excluded:
         return ""
-    names, more = sorted(excluded), len(excluded) - 5
-    listed = ", ".join(names[:5]) + (f" and {more} more" if more > 0 else "")
-    if len(names) == 1:
+    listed = join_names(sorted(excluded))
+    if len(excluded) == 1:
         return f"{listed} was left out: its address is reserved for documentation."
-    return f"{len(names)} hosts were left out: their addresses are reserved for documentation ({listed})."
+    return f"{len(excluded)} hosts were left out: their addresses are reserved for documentation ({listed})."
 
 
 @lru_cache(maxsize=8192)

@@ -16,6 +16,7 @@ from nanny_ops.control.maintenance.obstacle import (
 )
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode, MaintenanceOptions, Method
+from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import counted
 
 #: Gates that the agent evaluates; one that it does not report is unknown.
@@ -196,14 +197,11 @@ def downtime(nodes: list[MaintenanceNode]) -> list[str]:
     found = []
     for guest in (guest for node in nodes for guest in node.guests):
         if guest.downtime_seconds:
-            found.append(f"A failed migration left guest {guest.vmid} down for {_span(guest.downtime_seconds)}.")
+            downtime = duration.describe(guest.downtime_seconds)
+            found.append(f"A failed migration left guest {guest.vmid} down for {downtime}.")
         if left_down([guest]):
             found.append(f"Guest {guest.vmid} does not run on {guest.location}.")
     return found
-
-
-def _span(seconds: int) -> str:
-    return f"{seconds} s" if seconds < 120 else f"{round(seconds / 60)} min"
 
 
 def loses_quorum(reading: ClusterReading) -> bool:

@@ -20,7 +20,7 @@ from nanny_ops.protocol.logic.timeline import timeline_lines
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.text import units
-from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.plural import counted, with_rest
 from nanny_ops.protocol.verdict import TONES, TargetVerdict
 
 #: Kinds of events, and of orders, whose own words do not say what has happened.
@@ -204,11 +204,11 @@ def _diagnosis(tx: Tx, order_id: str) -> list[str]:
 
 def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | None) -> Text:
     total = detail["guests"] + detail["hosts"]
-    packages = _with_rest(", ".join(detail["packages"]), detail["fixes"], len(detail["packages"]))
-    targets = ", ".join(f"{item['name']} ({item['fixes']:,})" for item in detail["targets"])
+    packages = with_rest(detail["packages"], detail["fixes"])
+    targets = [f"{item['name']} ({item['fixes']:,})" for item in detail["targets"]]
     lines = [
         f"{counted(detail['fixes'], 'security fix')}: {packages}",
-        f"On {_with_rest(targets, total, len(detail['targets']))}",
+        f"On {with_rest(targets, total)}",
     ]
     schedules = schedule_store.page(tx, [team_id], MAX_SCHEDULES, 0, "")[0]
     runs = [(one.next_at, one.name) for one in schedules if one.next_at and one.request["policy"]["mode"] == "apply"]
@@ -249,10 +249,6 @@ def _findings(detail: Mapping[str, Any], zone: tzinfo | None, *, is_open: bool) 
         return Text(f"Resolved: {title}", lines, "/console/findings?state=resolved")
     lines.append("If that is intended: nanny-ops finding mute NAME KIND")
     return Text(title, [wording.with_local_times(line, zone) for line in lines], "/console/findings")
-
-
-def _with_rest(named: str, total: int, shown: int) -> str:
-    return f"{named} and {total - shown:,} more" if total > shown else named
 
 
 def _subject(record: Record, guest: str) -> str:

@@ -19,6 +19,7 @@ from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
+from nanny_ops.protocol.text.plural import with_rest
 
 #: Actions that remove a package.
 GONE = frozenset({"remove", "purge"})
@@ -112,8 +113,7 @@ def _name_with_reasons(rows: Sequence[package_store.Package], details: Mapping[s
         detail = details.get(row.name, "")[:MAX_DETAIL].rstrip(".")
         return f"{describe_reason(row.left_because)}: {detail}" if detail else describe_reason(row.left_because)
 
-    named = ", ".join(f"{row.name} ({why(row)})" for row in rows[:MAX_NAMED])
-    return f"{named} and {len(rows) - MAX_NAMED} more" if rows[MAX_NAMED:] else named
+    return with_rest([f"{row.name} ({why(row)})" for row in rows[:MAX_NAMED]], len(rows))
 
 
 def _left_row(

@@ -14,6 +14,7 @@ from nanny_ops.control.playbooks.catalogue import shipped_collections
 from nanny_ops.control.playbooks.folder import Folder, Order, RunResult
 from nanny_ops.control.playbooks.process_tree import MARK
 from nanny_ops.control.playbooks.runner_events import RunRecorder
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.playbook_run import RunOutcome
 
 #: Seconds between two checks whether the run must end.
@@ -133,8 +134,8 @@ def to_result(account: RunRecorder, exit_code: int | None) -> RunResult:
     elif bad:
         whole = RunOutcome.UNREACHABLE if not failed else RunOutcome.PLAY_FAILED
         outcome = RunOutcome.PARTIAL if hosts.keys() - bad else whole
-        words = [f"failed on {_listed(failed)}"] if failed else []
-        words += [f"{_listed(lost)} could not be reached"] if lost else []
+        words = [f"failed on {join_names(failed)}"] if failed else []
+        words += [f"{join_names(lost)} could not be reached"] if lost else []
         reason = f"It {' and '.join(words)}." if failed else f"{words[0]}."
     elif not hosts:
         outcome, reason = RunOutcome.NOTHING_TO_DO, "No host matched."
@@ -143,8 +144,3 @@ def to_result(account: RunRecorder, exit_code: int | None) -> RunResult:
     else:
         outcome, reason = RunOutcome.OK, ""
     return RunResult(outcome=outcome, reason=reason[:2000], exit_code=exit_code, hosts=hosts, left_out=account.left_out)
-
-
-def _listed(names: list[str]) -> str:
-    more = len(names) - 5
-    return ", ".join(names[:5]) + (f" and {more} more" if more > 0 else "")

@@ -26,7 +26,15 @@ def noun_for(number: float | None, noun: str, several: str = "") -> str:
 
 def first_of(names: Sequence[str], limit: int) -> str:
     """Return the first names, and the number of the others."""
-    return ", ".join(names[:limit]) + (f" and {len(names) - limit:,} more" if names[limit:] else "")
+    return with_rest(names[:limit], len(names))
+
+
+def with_rest(names: Sequence[str], total: int) -> str:
+    """Write ``a, b and 3 more`` for some names out of a total."""
+    text = ", ".join(names)
+    if total > len(names):
+        return f"{text} and {total - len(names):,} more"
+    return text
 
 
 def at_least(number: object, unknown: int) -> str:

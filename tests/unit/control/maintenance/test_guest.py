@@ -230,7 +230,7 @@ def test_a_guest_that_starts_nowhere_keeps_the_node_from_being_patched(site: Sit
     site.pve.state.guests[107].behaviour.fails_on = set()
     site.pve.time += 3600
     site.do("abort")
-    assert "left guest 107 down for 6" in rest(site, {107}).reason
+    assert "left guest 107 down for 1 h" in rest(site, {107}).reason
 
 
 @pytest.mark.parametrize(("step", "changes"), [("apply", 2), ("reboot", 4)])
