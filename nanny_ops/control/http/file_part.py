@@ -4,6 +4,7 @@ import asyncio
 import os
 import re
 from collections.abc import AsyncIterator, Mapping
+from dataclasses import dataclass
 from typing import BinaryIO
 
 from starlette.responses import Response, StreamingResponse
@@ -12,6 +13,27 @@ from starlette.types import Receive, Scope, Send
 #: Bytes read at once.
 PIECE = 256 * 1024
 _RANGE = re.compile(r"bytes=(?:(\d{1,18})-(\d{1,18})?|-(\d{1,18}))")
+
+
+@dataclass(frozen=True)
+class ByteRange:
+    """The one range of a Range header (RFC 9110, 14): from ``first`` to ``last`` or the end, or else a ``suffix``."""
+
+    first: int | None = None
+    last: int | None = None
+    #: The number of bytes at the end.
+    suffix: int = 0
+
+
+def parse_range(header: str | None) -> ByteRange | None:
+    """Return the range of a header; None unless it is one range of bytes, since a server may ignore any other."""
+    match = _RANGE.fullmatch((header or "").strip().replace(" ", ""))
+    if match is None:
+        return None
+    first, last, suffix = match.groups()
+    if first is None:
+        return ByteRange(suffix=int(suffix))
+    return ByteRange(int(first), None if last is None else int(last))
 
 
 class FilePart(StreamingResponse):
@@ -37,13 +59,13 @@ class FilePart(StreamingResponse):
                 yield piece
 
 
-def download(file: BinaryIO, wanted: str, headers: Mapping[str, str], media_type: str) -> Response:
+def download(file: BinaryIO, range_header: str, headers: Mapping[str, str], media_type: str) -> Response:
     """Return a file that never changes, or the one range of it that a Range header asks for; others get all of it."""
     size, headers = file.seek(0, os.SEEK_END), {**headers, "Accept-Ranges": "bytes"}
-    if not (found := _RANGE.fullmatch(wanted.strip())):
+    if (wanted := parse_range(range_header)) is None:
         return FilePart(file, 0, size, 200, headers, media_type)
-    first, last, suffix = found.groups()
-    start, end = int(first) if first else max(0, size - int(suffix)), min(size, int(last) + 1) if last else size
+    start = max(0, size - wanted.suffix) if wanted.first is None else wanted.first
+    end = size if wanted.last is None else min(size, wanted.last + 1)
     if start >= end:
         file.close()
         return Response(status_code=416, headers={"Content-Range": f"bytes */{size}"})

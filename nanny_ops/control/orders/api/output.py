@@ -2,13 +2,12 @@
 
 import asyncio
 import os
-import re
 from typing import Annotated, Any, BinaryIO
 
 from fastapi import Header, Query, Response
 
 from nanny_ops.control.http.caller import AsAgent, AsPerson
-from nanny_ops.control.http.file_part import FilePart
+from nanny_ops.control.http.file_part import FilePart, parse_range
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders import output
@@ -20,7 +19,6 @@ from nanny_ops.protocol.operation import ENDED, OutputChunk, Status
 from nanny_ops.protocol.text.clock import stamp_optional
 
 router = Router(tags=["output"])
-RANGE = re.compile(r"bytes=(\d{1,18})-(\d{1,18})?")
 HEADERS = {
     # The text comes from a machine that may be compromised: a browser must only display it.
     "X-Content-Type-Options": "nosniff",
@@ -114,11 +112,12 @@ async def _show(operation_id: str, person: AsPerson, control: Control, stream: S
 
 def _window(offset: int, range_header: str | None) -> Window:
     """Return the first byte, the last byte if there is one, and whether a range was requested (RFC 9110, 14)."""
-    found = RANGE.fullmatch(range_header.replace(" ", "")) if range_header else None
-    first, last = (int(found.group(1)), int(found.group(2) or 10**18)) if found else (0, -1)
-    if last < first:  # an invalid range is ignored, as the RFC says
+    wanted = parse_range(range_header)
+    if wanted is None or wanted.first is None:  # an output that grows has no fixed end for a suffix
         return offset, None, False
-    return first, last, True
+    if wanted.last is not None and wanted.last < wanted.first:  # an invalid range is ignored, as the RFC says
+        return offset, None, False
+    return wanted.first, wanted.last, True
 
 
 def _answer(file: BinaryIO, window: Window, headers: dict[str, str]) -> Response:

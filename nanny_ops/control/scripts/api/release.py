@@ -1,6 +1,5 @@
 """Releases of the agent: upload, list, download (resumable), sign."""
 
-import re
 from collections.abc import AsyncIterator, Iterator
 from functools import partial
 from typing import Annotated, Any, BinaryIO
@@ -11,6 +10,7 @@ from fastapi.responses import StreamingResponse
 from nanny_ops.control.accounts.principal import Principal
 from nanny_ops.control.http import upload
 from nanny_ops.control.http.caller import AsAnyone, AsPerson
+from nanny_ops.control.http.file_part import parse_range
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.scripts import release as script_release
@@ -23,7 +23,6 @@ from nanny_ops.protocol.release import ARCHIVE_CAP, Release
 from nanny_ops.protocol.signature import ScriptSignatures
 
 router = Router(prefix="/api/releases", tags=["releases"])
-RANGE = re.compile(r"bytes=(\d{1,12})-")
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such release"}}
 ARCHIVE = {"application/x-tar": {"schema": {"type": "string", "format": "binary"}}}
 BYTES: dict[int | str, dict[str, Any]] = {
@@ -83,8 +82,10 @@ async def download_release(
     """Download the archive; with a Range header an interrupted download continues."""
     release = await control.database.read(lambda tx: script_release.named(tx, release_id, caller.teams))
     headers = {"ETag": f'"{release.sha256}"', "Accept-Ranges": "bytes", "X-Content-Type-Options": "nosniff"}
-    wanted = RANGE.fullmatch(range) if range else None
-    begin = int(wanted.group(1)) if wanted else 0
+    wanted = parse_range(range)
+    if wanted and (wanted.first is None or wanted.last is not None):  # only the rest of a download is served
+        wanted = None
+    begin = (wanted.first or 0) if wanted else 0
     if begin and begin >= release.size:
         return Response(status_code=416, headers={"Content-Range": f"bytes */{release.size}"})
     headers["Content-Length"] = str(release.size - begin)
