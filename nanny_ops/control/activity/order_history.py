@@ -13,6 +13,7 @@ from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.order_kind import find, to_order
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.order import Order
 
@@ -64,7 +65,7 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         if guest is not None and guest.team_id != order.team_id:
             guest = None
         node = agent.hostname if agent else ""
-        target = node if order.target == "host" else order.target.replace(":", "/")
+        target = node if order.target == "host" else target_key.parse(order.target).resource
         name = find(order.kind).title(order) or (guest.name if guest else target)
         guest_id = guest.id if guest else ""
         state = order.outcome or stopped.get(order.id, order.status)

@@ -17,6 +17,7 @@ from nanny_ops.control.advisories.store import acceptance_store, exposure_store,
 from nanny_ops.control.advisories.store.exposure_store import COUNTED, Exposure, MatchedTarget, Total, TotalFilter
 from nanny_ops.control.db.database import Tx
 from nanny_ops.protocol.cve import AdvisoryFeed, Coverage, Cve, CveCoverage, CveFinding, CveRow, CveState, CveTarget
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 from nanny_ops.protocol.text.plural import counted
 
@@ -234,14 +235,15 @@ def _add_others(
     """Add the targets without a finding; for a vulnerability in the kernel, a container gets the state of its node."""
     kernels = [component.is_kernel(name) for name in facts.packages]
     states: dict[tuple[str, ...], tuple[CveState, str]] = {}
-    for row in sorted((row for row in rows if row.id not in found), key=lambda row: row.target.startswith("lxc:")):
+    others = [row for row in rows if row.id not in found]
+    for row in sorted(others, key=lambda row: target_key.parse(row.target).is_container):
         values: dict[str, Any] = {"cve": cve, "target_id": row.id, "target": _kind(row.target), "name": row.name}
         if (alike := (row.coverage, row.why, row.release, row.not_covered)) not in states:
             states[alike] = target.state_without_finding(*alike[:3], row.not_covered.split(), facts)
         own: dict[str, Any] = {"state": states[alike][0], "note": states[alike][1]}
         if own["state"] == "not_affected" and (vuln := former.get((row.id, row.name))):
             own |= _fixed(vuln, own["note"])
-        if any(kernels) and row.target.startswith("lxc:"):
+        if any(kernels) and target_key.parse(row.target).is_container:
             host = vars(found[row.host_id]) if row.host_id in found else {"state": "unknown", "note": NO_AGENT}
             # The node answers only for the kernel, and a CVE may be in other packages too.
             is_in_kernel = not host.get("package") or component.is_kernel(host["package"])
@@ -261,4 +263,4 @@ def _urgency(one: CveFinding) -> tuple[bool, bool, float, int, str]:
 
 
 def _kind(key: str) -> str:
-    return "host" if key.startswith("host:") else key
+    return target_key.parse(key).in_order

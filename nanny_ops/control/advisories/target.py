@@ -24,6 +24,7 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.cve import Coverage, CveState
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch_report import System
 
 #: How long the packages of a target, and a feed that cannot be fetched, count as known.
@@ -69,7 +70,7 @@ def of_teams(tx: Tx, teams: Collection[str]) -> list[Target]:
 def installed_on(kept: Upkeep | None) -> Installed | None:
     """Return the packages of a target; None until an order has reported them, also after a rollback on order."""
     found = fleet_installed.of(kept)
-    return replace(found, in_container=True) if found and found.target.startswith("lxc:") else found
+    return replace(found, in_container=True) if found and target_key.parse(found.target).is_container else found
 
 
 def visible(tx: Tx, person: Person, key: str) -> MatchedTarget:

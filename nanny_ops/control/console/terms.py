@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from nanny_ops.control.console.display import duration, plural, short, words
-from nanny_ops.protocol.logic import careful, probe_text
+from nanny_ops.protocol.logic import careful, probe_text, target_key
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -113,7 +113,7 @@ def noun(select: Select) -> str:
 
 def target(key: str) -> str:
     """Write ``lxc:101`` as ``Container 101``."""
-    kind, _, vmid = key.partition(":")
+    kind, vmid, _ = target_key.parse(key)
     return f"{_KINDS[kind][:-1]} {vmid}".strip().capitalize() if kind in _KINDS else key
 
 

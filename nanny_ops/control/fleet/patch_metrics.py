@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from nanny_ops.control.fleet.exposition import written
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 HELP = {
@@ -19,7 +20,7 @@ def exposition(rows: Iterable[UpkeepRow]) -> bytes:
     lines: dict[str, list[str]] = {name: [] for name in HELP}
     for row in rows:
         labels = written(
-            id=f"node/{row.name}" if row.vmid is None else row.target.replace(":", "/"),
+            id=f"node/{row.name}" if row.vmid is None else target_key.parse(row.target).resource,
             name=row.name,
             cluster=row.cluster_name or row.node,
             key=row.guest_id or row.agent_id or "",

@@ -25,7 +25,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound
 from nanny_ops.protocol.diagnosis import Diagnosis
 from nanny_ops.protocol.investigation import ProposedAction
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic import careful, target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.playbook_run import PlaybookRunRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -115,7 +115,7 @@ class Approvals:
     ) -> StoredOrder:
         """Return an order for the target of an investigation, not yet stored."""
         handler = order_kind.find(kind)
-        vmid = source.target.replace(":", "-") if source.vmid else ""
+        vmid = target_key.parse(source.target).in_request
         address = {"agent_id": source.agent_id, "vmid": vmid, "expires_at": stamp(now + LIFETIME)}
         request = handler.apply_settings(convert({**fields, **address}, handler.request), self.settings)
         return order_service.draft(tx, person, kind, order_service.get_agent(tx, person, source.agent_id), request, now)

@@ -16,6 +16,7 @@ from nanny_ops.control.fleet.store import inventory_store, proxmox_store, select
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.diagnosis import Diagnosis, TimelineEntry
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.timeline import with_timeline
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import SECOND, stamp
@@ -67,7 +68,7 @@ def with_changes(tx: Tx, order: StoredOrder, diagnosis: Diagnosis, now: datetime
 
 def _changes(tx: Tx, order: StoredOrder, now: datetime) -> list[event_store.Event]:
     agent = _agent(tx, order)
-    objects = {f"node/{_node_name(tx, agent)}", order.target.replace(":", "/")}
+    objects = {f"node/{_node_name(tx, agent)}", target_key.parse(order.target).resource}
     subjects = [fleet_events.subject(order.team_id)]
     found = [
         event

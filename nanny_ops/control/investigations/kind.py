@@ -35,6 +35,7 @@ from nanny_ops.protocol.investigation import (
     Priority,
     ProposedAction,
 )
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.pve.inventory import UNNAMED
@@ -159,7 +160,7 @@ def scope_of(order: StoredOrder) -> Scope:
     """Return what an investigation may examine."""
     if order.vmid is None:
         return Scope()
-    return Scope(type="vm" if order.target.startswith("qemu:") else "container", vmid=order.vmid)
+    return Scope(type="vm" if target_key.parse(order.target).is_vm else "container", vmid=order.vmid)
 
 
 def spec_of(order: StoredOrder) -> InvestigationSpec:

@@ -25,6 +25,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.agents.feature import INVESTIGATION
 from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.text.clock import EPOCH, TICK
 
@@ -48,7 +49,7 @@ class Trigger:
 
 def request_for(agent_id: str, target: str, issue: str) -> InvestigationRequest:
     """Return a request for a target such as ``host`` or ``lxc:101``."""
-    vmid = "" if target == "host" else target.replace(":", "-")
+    vmid = target_key.parse(target).in_request
     return InvestigationRequest(agent_id=agent_id, vmid=vmid, issue=issue[:MAX_ISSUE])
 
 

@@ -22,6 +22,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.agents.realtime import Action
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import ENDED, MOVES, OpenOperation, Outcome, Status
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -128,7 +129,7 @@ def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
         **find(order.kind).end_detail(order),
     }
     is_host = order.target == "host"
-    about = f"node/{name}" if is_host else order.target.replace(":", "/")
+    about = f"node/{name}" if is_host else target_key.parse(order.target).resource
     event = fleet_events.Change(f"{order.kind}.ended", about, name=name if is_host else "", node=name, detail=detail)
     fleet_events.emit(tx, where, [event], now)
 

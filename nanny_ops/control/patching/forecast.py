@@ -40,6 +40,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsErro
 from nanny_ops.protocol.agents.feature import BACKUP_FALLBACK, RESTART_SERVICES
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport, how_to_allow_order
 from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.text import times
 from nanny_ops.protocol.text.plural import counted
@@ -147,7 +148,7 @@ class Forecast:
         terms = self._work.terms
         if terms.restart_services and terms.mode == "apply" and (lacking := self.lacking(machine, RESTART_SERVICES)):
             yield f"{lacking} cannot restart services, so these may still need a restart afterwards."
-        if terms.rehearse and terms.mode == "apply" and not machine.target.startswith("lxc:"):
+        if terms.rehearse and terms.mode == "apply" and not target_key.parse(machine.target).is_container:
             yield f"Only containers are rehearsed. {forecast_protection.NOT_PATCHED}"
         if terms.update_images and terms.mode == "apply" and machine.guest is not None:
             yield from image.warnings(self._tx, terms, agent, machine.place)
@@ -259,7 +260,7 @@ class Forecast:
         )
         key = (agent.id, guest.ostype) if guest and like else machine.place
         if key not in self._drafts:
-            vmid = machine.target.replace(":", "-") if guest else ""
+            vmid = target_key.parse(machine.target).in_request
             request = PatchRequest(**vars(self._work.terms), agent_id=agent.id, vmid=vmid)
             person = Person("", "", "", is_admin=False, roles={agent.team_id: "operator"})
             try:

@@ -51,6 +51,7 @@ from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.agents.feature import INVENTORY, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Status
 from nanny_ops.protocol.patch import (
@@ -116,7 +117,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             options.require_one_argument(stored)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
         policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
-        if request.rehearse and request.mode == "apply" and target.name.startswith("lxc:"):
+        if request.rehearse and request.mode == "apply" and target_key.parse(target.name).is_container:
             policies.require_rehearsals(tx, agent, now)
         return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
 
@@ -128,7 +129,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             agent_id=order.agent_id,
             script_id=order.script_id or "",
             script_url=f"/api/patches/{order.script_id}/script",
-            lxc_id=order.target.replace(":", "-") if order.target.startswith("lxc:") else "",
+            lxc_id=target_key.parse(order.target).lxc_id,
             vmid=str(order.vmid or ""),
             target=order.target,
             dry_run_probes=spec.dry_run_probes,
@@ -250,7 +251,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         outcome=order.outcome,
         reason=order.reason,
         target=order.target,
-        lxc_id=order.target.replace(":", "-") if order.target.startswith("lxc:") else "",
+        lxc_id=target_key.parse(order.target).lxc_id,
         vmid=str(order.vmid or ""),
         script_id=order.script_id or "",
         script_url=f"/api/patches/{order.script_id}/script",

@@ -26,6 +26,7 @@ from nanny_ops.protocol.agents.feature import (
     SCRIPT_OPTIONS,
     START_STOPPED,
 )
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_order import (
@@ -91,7 +92,7 @@ def needed(options: PatchOptions, target: str) -> dict[str, str]:
         PROBES: bool(options.probes or options.bake_seconds),
         START_STOPPED: options.start_stopped,
         REHEARSAL: options.rehearse,
-        QEMU: target.startswith("qemu:"),
+        QEMU: target_key.parse(target).is_vm,
     }
     return {name: FEATURES[name] for name, wanted in requested.items() if wanted}
 

@@ -30,6 +30,7 @@ from nanny_ops.control.patching.store import prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
 from nanny_ops.protocol.agents.realtime import PRUNE_OPERATIONS
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.prune import (
     DEFAULT_TIMEOUT,
@@ -97,7 +98,7 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
         return PruneRecord(
             id=order.id,
             agent_id=order.agent_id,
-            lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
+            lxc_id=target_key.parse(order.target).lxc_id,
             vmid=str(order.vmid),
             target=order.target,
             snapshots=spec.snapshots,

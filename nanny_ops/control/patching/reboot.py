@@ -25,6 +25,7 @@ from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.feature import REBOOT
 from nanny_ops.protocol.agents.realtime import REBOOT_OPERATIONS
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, RebootResult
@@ -59,7 +60,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         if not supports(agent, REBOOT):
             raise Conflict(UNSUPPORTED.format(agent.hostname, agent.version or "unknown"), features=[REBOOT])
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
-        if target.name.startswith("qemu:") and not supports(agent, VM_REBOOT):
+        if target_key.parse(target.name).is_vm and not supports(agent, VM_REBOOT):
             raise ValidationFailed(f"vmid: {CONTAINERS}", field="vmid")
         policies.require_allowed(tx, agent, self.name, target.vmid, now)
         _require_no_other(tx, agent, target)
@@ -80,7 +81,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         return RebootRecord(
             id=order.id,
             agent_id=order.agent_id,
-            lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
+            lxc_id=target_key.parse(order.target).lxc_id,
             vmid=str(order.vmid or ""),
             target=order.target,
             expires_at=stamp(order.expires_at),
@@ -108,7 +109,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             id=order.id,
             agent_id=order.agent_id,
             target=order.target,
-            lxc_id=f"lxc-{order.vmid}" if order.target.startswith("lxc:") else "",
+            lxc_id=target_key.parse(order.target).lxc_id,
             vmid=str(order.vmid or ""),
             status=order.status,
             outcome=order.outcome,

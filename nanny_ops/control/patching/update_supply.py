@@ -9,6 +9,7 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching import hold, package
 from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
 from nanny_ops.control.patching.store import hold_store, package_store
+from nanny_ops.protocol.logic import target_key
 
 
 def holds_mark(tx: Tx, team_id: str, now: datetime) -> object:
@@ -27,7 +28,7 @@ def held(tx: Tx, kept: Upkeep, names: Collection[str], now: datetime) -> dict[st
     found = {name: f"{package.describe_reason(why)}." for name, why in pending.items() if why in {"held", "pinned"}}
     if agent and (rows := hold_store.active(tx, kept.team_id, now)):
         target = _target(kept)
-        vmid = None if target == "host" else int(target.partition(":")[2])
+        vmid = None if target == "host" else int(target_key.parse(target).vmid)
         guest = hold_store.tagged(tx, [kept.scope], [vmid]).get((kept.scope, vmid)) if vmid else None
         reasons = {one.name: one.reason for one in hold.of(rows, agent, guest, target)}
         found |= {name: reasons[pattern] for name in names if (pattern := first_match(name, reasons))}
@@ -43,4 +44,4 @@ def _pending(tx: Tx, kept: Upkeep) -> dict[str, str]:
 
 
 def _target(kept: Upkeep) -> str:
-    return "host" if kept.target.startswith("host:") else kept.target
+    return target_key.parse(kept.target).in_order

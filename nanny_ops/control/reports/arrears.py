@@ -11,6 +11,7 @@ from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, ReportTarget, guests_and_hosts
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import PASSED
@@ -59,4 +60,4 @@ def unpatched(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -> Iter
 
 
 def _key(target: str, name: str) -> tuple[str, str]:
-    return "host" if target.startswith("host") else target, name
+    return target_key.parse(target).in_order, name

@@ -21,6 +21,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.cve import STATE_WORDS
 from nanny_ops.protocol.cve_report import STATUS_WORDS, CveGap, CveRecord, CveReport, CveReportSummary, Status
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 from nanny_ops.protocol.text.plural import counted
 
@@ -187,4 +188,4 @@ def _warnings(tx: Tx, person: Person, settings: Settings, period: Period, now: d
 
 
 def _kind(target: str) -> str:
-    return "host" if target.startswith("host:") else target
+    return target_key.parse(target).in_order

@@ -9,6 +9,7 @@ from nanny_ops.control.advisories.store.exposure_store import Exposure
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.target_item import NAMED
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, guests_and_hosts
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -50,4 +51,4 @@ def _where(rows: Sequence[Exposure]) -> str:
     targets = {row.target_id: row for row in rows}
     if len(targets) == 1:
         return rows[0].name
-    return guests_and_hosts(len(targets), sum(row.target.startswith("host") for row in targets.values()))
+    return guests_and_hosts(len(targets), sum(target_key.parse(row.target).is_host for row in targets.values()))

@@ -16,6 +16,7 @@ from nanny_ops.control.rollouts.store import rollout_plan_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.schedules import work
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.rollout import MAX_TARGETS, PlannedPackage
 from nanny_ops.protocol.text.plural import counted
@@ -60,8 +61,8 @@ def items(tx: Tx, subject: Subject) -> list[ReportItem]:
 
 def _of_target(target: Target, own: FailureHistory, held: list[PlannedPackage]) -> Iterator[ReportItem]:
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
-    guest = target.target.partition(":")[2]
-    patch = "patch it yourself" if target.target.startswith("host") else f"run 'nanny-ops patch {guest}'"
+    key = target_key.parse(target.target)
+    patch = "patch it yourself" if key.is_host else f"run 'nanny-ops patch {key.vmid}'"
     if own.is_hopeless:
         lines = [f"Its last {counted(own.in_a_row, 'patch was', 'patches were')} rolled back, whatever was held back."]
         advice = f"It gets no updates until you find the cause and {patch}."

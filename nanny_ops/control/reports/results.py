@@ -18,6 +18,7 @@ from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import RECHECK
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import restored
@@ -121,7 +122,7 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
             yield host_key(node.agent_id), replace(facts, verdict=maintenance_verdict.of(tx, subject.parent, node))
         return
     for row in rollout_store.target_page(tx, subject.parent.id, MAX_TARGETS, 0)[0]:
-        is_host = row.target.startswith("host")
+        is_host = target_key.parse(row.target).is_host
         facts = _Facts(row.name, "host" if is_host else row.target, row.node, row.state, row.step, row.outcome or "")
         verdict = rollout_verdict.of(row)
         rechecked = RECHECK in row.orders and row.waiting_since is None and not verdict.reason("not_rechecked")

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import TargetVerdict
@@ -24,7 +25,7 @@ def verdict_of(item: ReportTarget) -> TargetVerdict:
 
 def place_of(item: ReportTarget) -> str:
     """Return what a target is and where it runs."""
-    kind, _, vmid = item.target.partition(":")
+    kind, vmid, _ = target_key.parse(item.target)
     return f"{_KINDS[kind]} {vmid} on {item.node}" if kind in _KINDS else "host"
 
 

@@ -24,6 +24,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.rollouts.store import availability_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support import validators
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
@@ -96,7 +97,7 @@ class Availability:
         """Return the services of which a target is a member."""
         if machine.place not in self._services:
             tags = {tag for pattern in self._patterns for tag in machine.tags if pattern.match(tag)}
-            groups = self.scope(machine.place[0]).groups.get(machine.target.partition(":")[2], [])
+            groups = self.scope(machine.place[0]).groups.get(target_key.parse(machine.target).vmid, [])
             self._services[machine.place] = sorted(tags.union(HA + group for group in groups))
         return self._services[machine.place]
 

@@ -16,6 +16,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.reboot import RebootRequest
@@ -31,7 +32,7 @@ def draft(
     if request.approvers and not supports(agent, APPROVED_PLANS):
         raise Conflict(f"The agent on {agent.hostname} cannot be limited to an approved plan; replace it.")
     person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})
-    vmid = machine.target.replace(":", "-") if machine.guest else ""
+    vmid = target_key.parse(machine.target).in_request
     spec: dict[str, Any] = {"name": machine.name, "node": machine.node}
     if step == "reboot":
         reason, timeout = f"Rollout {request.name}".strip(), request.reboot_timeout_seconds

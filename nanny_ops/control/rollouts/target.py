@@ -20,6 +20,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.probe import MAX_PROBES
 from nanny_ops.protocol.text.clock import EPOCH, SECOND
@@ -98,7 +99,7 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
         update(run, target, state="failed", outcome=Outcome.TARGET_LOST.value, reason=GONE)
         return False
     down, rebooted_at = fleet.down_reason(machine), _rebooted_at(run, target)
-    heard_at = fleet.scope(target.scope).heard_at.get(target.target.removeprefix("host:"))
+    heard_at = fleet.scope(target.scope).heard_at.get(target_key.parse(target.target).agent_id)
     booted, problem = _kernel(run, target, machine)
     if verification.FAILED in target.orders:  # its rollback, or the check after it, does not wait for a report
         return True

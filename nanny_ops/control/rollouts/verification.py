@@ -16,6 +16,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import WATCH
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.rollback import RollbackRequest
@@ -41,7 +42,7 @@ def draft_rollback(run: Run, target: Target, machine: Candidate) -> StoredOrder:
     if (agent := machine.agent) is None:
         raise Conflict(f"No agent runs on its node {machine.node}.")
     person = Person(run.order.created_by, "", "", is_admin=False, roles={agent.team_id: "operator"})
-    vmid = machine.target.replace(":", "-")
+    vmid = target_key.parse(machine.target).in_request
     request = RollbackRequest(agent_id=agent.id, vmid=vmid, snapshot=_snapshot(run, target))
     draft = order_service.draft(run.tx, person, "rollback", agent, request, run.now)
     return replace(draft, request=draft.request | {"name": machine.name, "node": machine.node})

@@ -15,6 +15,7 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run, request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
     PlanApproval,
@@ -75,7 +76,7 @@ def targets(
     same = ("ring", "name", "node", "state", "step", "outcome", "reason", "orders")
     return [
         RolloutTarget(
-            target="host" if row.target.startswith("host") else row.target,
+            target=target_key.parse(row.target).in_order,
             **{key: getattr(row, key) for key in same},
             unprotected=causes.get(row.orders.get("patch", ""), ""),
             lost=losses.get(row.orders.get("patch", ""), ""),

@@ -15,6 +15,7 @@ from nanny_ops.cli.terminal.table import Column, Extra, age, moment, printable, 
 from nanny_ops.cli.terminal.value_format import format_duration, join_first
 from nanny_ops.client import Client
 from nanny_ops.protocol.application import WHY_LEFT
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import FINAL_STATES, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
 
@@ -192,4 +193,4 @@ def _planned(target: PlannedTarget) -> dict[str, Any]:
 
 
 def _target_label(target: PlannedTarget | RolloutTarget | Skipped) -> str:
-    return f"{target.target.partition(':')[2]} {target.name}".strip()
+    return f"{target_key.parse(target.target).vmid} {target.name}".strip()

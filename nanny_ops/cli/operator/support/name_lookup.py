@@ -7,6 +7,7 @@ from typing import Any
 from nanny_ops.cli.operator.support.short_id import match
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, NotFound, ValidationFailed
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import parse_vmid
 
 #: The keys that identify a guest; an id takes precedence over a name that looks like one.
@@ -84,7 +85,7 @@ class Places:
 
     def __init__(self, client: Client, targets: Iterable[str]) -> None:
         """Fetch the names of some targets, such as ``lxc:101`` and ``host``."""
-        vmids = sorted({target.partition(":")[2] for target in targets} - {""})
+        vmids = sorted({target_key.parse(target).vmid for target in targets} - {""})
         self._hosts = {agent["agent_id"]: agent for agent in client.agents(ALL)}
         self._guests = {
             (guest["cluster"] or guest["agent_id"], guest["vmid"]): guest["name"]
@@ -98,7 +99,7 @@ class Places:
 
     def target(self, agent_id: str, target: str) -> str:
         """Write ``lxc:101`` as ``101 web1``, and the host as its name."""
-        _, _, vmid = target.partition(":")
+        vmid = target_key.parse(target).vmid
         if not vmid:
             return self.host(agent_id) or target
         cluster = self._hosts.get(agent_id, {}).get("cluster") or agent_id  # a standalone node is its own scope
