@@ -109,7 +109,7 @@ class Trial:
         clone = self._clone
         failing = probe.newly_unhealthy(clone, probe.run_until_healthy(clone, "after"))
         watch = result.watch(clone)
-        reasons = [f"The probe {one.name} failed. {one.reason}" for one in failing if one.name != probe.SERVICES]
+        reasons = [f"The probe {one.name} failed. {one.reason}" for one in failing if one.name != SERVICES.kind]
         if watch and watch.result in ("broken", "degraded"):
             reasons.insert(0, watch.reason)
         if reasons:
@@ -127,7 +127,7 @@ class Trial:
 
     def _not_tried(self, look: Look) -> list[str]:
         plan = self._context.plan
-        failing = [name for name in probe.not_passed_before(self._clone) if name != probe.SERVICES]
+        failing = [name for name in probe.not_passed_before(self._clone) if name != SERVICES.kind]
         others = [probe.display_name(one) for one in plan.probes if not _is_own(one)]
         return [
             *(["sites that other machines serve"] if "remote" in look.web else []),
