@@ -187,8 +187,8 @@ class Supervisor:
         )
         if context.plan.rehearse:
             return self._run_rehearsed(workflow, call, started=started)
-        verdict = workflow.resume() if started else self._begin(workflow, job)
-        return _result(verdict, workflow.report(verdict))
+        run_result = workflow.resume() if started else self._begin(workflow, job)
+        return _result(run_result, workflow.report(run_result))
 
     def _run_rehearsed(self, workflow: Workflow, call: Call, *, started: bool) -> JobResult:
         from nanny_ops.machine.rehearsal.steps import RehearsalSteps  # other jobs need not pay for its import
@@ -199,8 +199,8 @@ class Supervisor:
         workflow.run_script = lambda on_start: self._run(context, replace(call, arguments=steps.arguments()), on_start)
         if started:
             steps.clean_up()
-        verdict = workflow.resume() if started else self._begin(workflow, context.job)
-        return _result(*steps.complete(verdict, workflow.report(verdict)))
+        run_result = workflow.resume() if started else self._begin(workflow, context.job)
+        return _result(*steps.complete(run_result, workflow.report(run_result)))
 
     def _begin(self, workflow: Workflow, job: ScriptJob) -> RunResult:
         """Run all steps; a job without a plan only runs its script and does not call Proxmox VE."""
@@ -294,8 +294,8 @@ class Supervisor:
     def _resume(self, context: JobContext, call: Call) -> RunResult | None:
         """Reattach to a script that another supervisor started, after its leftover local processes have ended."""
         self._await_orphan(context, kill=context.job.vmid is not None)
-        verdict = context.scripts.resume(call)
-        return None if verdict is None else _evaluate(context.job, verdict)
+        run_result = context.scripts.resume(call)
+        return None if run_result is None else _evaluate(context.job, run_result)
 
     def _await_orphan(self, context: JobContext, *, kill: bool) -> None:
         """Wait for the script's local session; a ``pct exec`` client is killed, since the script survives that."""
@@ -342,18 +342,18 @@ def _workflow_class(plan: Plan) -> type[Workflow]:
     return Upgrade
 
 
-def _evaluate(job: ScriptJob, verdict: RunResult) -> RunResult:
+def _evaluate(job: ScriptJob, run_result: RunResult) -> RunResult:
     """Return a script's result; a script with free-form output has succeeded if it exits with 0."""
-    if job.output == "text" and verdict.outcome in (Outcome.BAD_OUTPUT, Outcome.NOTHING_TO_DO, Outcome.OK):
-        return replace(verdict, outcome=Outcome.OK, reason="The script ended with exit code 0.")
-    return verdict
+    if job.output == "text" and run_result.outcome in (Outcome.BAD_OUTPUT, Outcome.NOTHING_TO_DO, Outcome.OK):
+        return replace(run_result, outcome=Outcome.OK, reason="The script ended with exit code 0.")
+    return run_result
 
 
-def _result(verdict: RunResult, report: PatchReport | None = None) -> JobResult:
-    result = verdict.done
+def _result(run_result: RunResult, report: PatchReport | None = None) -> JobResult:
+    result = run_result.done
     return JobResult(
-        outcome=verdict.outcome.value,
-        reason=verdict.reason,
+        outcome=run_result.outcome.value,
+        reason=run_result.reason,
         exit_code=None if result is None else shell_code(result.exit_code),
         packages=[] if result is None else packages_or_none(result.stdout) or [],
         stdout_truncated=result is not None and result.stdout_truncated,

@@ -58,40 +58,40 @@ class Workflow:
     rehearse: Callable[[Callable[[], None]], None] = operator.call
 
     def run(self) -> RunResult:
-        """Run all steps and return the verdict. Raises OSError if nothing has been changed yet."""
+        """Run all steps and return the result. Raises OSError if nothing has been changed yet."""
         try:
             self._before()
-            verdict = self._script()
+            run_result = self._script()
         except StepFailed as error:
-            verdict = RunResult(error.problem.outcome, self._reason_of(error))
-        return self._after(verdict)
+            run_result = RunResult(error.problem.outcome, self._reason_of(error))
+        return self._after(run_result)
 
     def run_plain(self, *, seal: str, began: str) -> RunResult:
         """Run only the script; the journal begins with the given facts, just before the script."""
-        verdict = self.run_script(lambda: self.context.journal.note(script_begun=True, seal=seal, began=began))
+        run_result = self.run_script(lambda: self.context.journal.note(script_begun=True, seal=seal, began=began))
         if self.context.journal.has_entries:
-            self._save_result(verdict)
-            self._compare(verdict)
-        return replace(verdict, reason=f"{verdict.reason} {comparison.losses(self.context)}".rstrip())
+            self._save_result(run_result)
+            self._compare(run_result)
+        return replace(run_result, reason=f"{run_result.reason} {comparison.losses(self.context)}".rstrip())
 
     def resume(self) -> RunResult:
         """Continue the job of a killed supervisor, without repeating what it started."""
         hook.stop_interrupted(self.context)
         stored = self.context.journal.facts.script_result
         if stored is not None:
-            verdict = self._load_result(stored)
+            run_result = self._load_result(stored)
         elif not self.context.journal.facts.script_begun:
             outcome = Outcome.CANCELLED if self.context.cancelled else Outcome.AGENT_ERROR
-            verdict = RunResult(outcome, CUT_SHORT)
+            run_result = RunResult(outcome, CUT_SHORT)
         else:
-            verdict = self.resume_script() or RunResult(Outcome.UNKNOWN, SCRIPT_LOST)
-            self._save_result(verdict)
-        return self._after(verdict)
+            run_result = self.resume_script() or RunResult(Outcome.UNKNOWN, SCRIPT_LOST)
+            self._save_result(run_result)
+        return self._after(run_result)
 
-    def report(self, verdict: RunResult) -> PatchReport:
+    def report(self, run_result: RunResult) -> PatchReport:
         """Return the report that accompanies the outcome."""
         context, facts = self.context, self.context.journal.facts
-        notes = self._notes(verdict).report()
+        notes = self._notes(run_result).report()
         return replace(
             notes,
             steps=context.journal.steps,
@@ -115,9 +115,9 @@ class Workflow:
             notes=[text[:4096] for text in [*notes.notes, *context.notes][:256]],
         )
 
-    def _notes(self, verdict: RunResult) -> note.Notes:
+    def _notes(self, run_result: RunResult) -> note.Notes:
         """Return the notes of the script; it judges a restart after two seconds, and the watch knows better."""
-        notes = note.read(verdict.done.stdout) if verdict.done else note.Notes()
+        notes = note.read(run_result.done.stdout) if run_result.done else note.Notes()
         watch = result.watch(self.context)
         return notes.recovered() if watch and watch.result == "healthy" and not self.context.job.dry_run else notes
 
@@ -151,12 +151,12 @@ class Workflow:
     def _prepare(self) -> None:
         """Run the steps of a subclass as soon as the target runs. Raises StepFailed."""
 
-    def _before_probes(self, verdict: RunResult) -> RunResult | None:
+    def _before_probes(self, run_result: RunResult) -> RunResult | None:
         """Run the steps of a subclass after the post hooks; a failure is treated like that of a probe."""
-        del verdict
+        del run_result
         return None
 
-    def _clean_up(self, verdict: RunResult) -> None:
+    def _clean_up(self, run_result: RunResult) -> None:
         """Run the last steps of a subclass, whatever the outcome, while the target still runs."""
 
     def _look_again(self) -> str:
@@ -171,27 +171,27 @@ class Workflow:
         self.context.step(name, work)
 
     def _script(self) -> RunResult:
-        verdicts: list[RunResult] = []
+        run_results: list[RunResult] = []
 
         def work() -> str:
-            verdict = self.run_script(lambda: self.context.journal.note(script_begun=True))
-            verdicts.append(verdict)
-            self._save_result(verdict)
-            if verdict.outcome not in GOOD:
-                raise StepFailed(verdict.outcome, verdict.reason)
-            return verdict.reason
+            run_result = self.run_script(lambda: self.context.journal.note(script_begun=True))
+            run_results.append(run_result)
+            self._save_result(run_result)
+            if run_result.outcome not in GOOD:
+                raise StepFailed(run_result.outcome, run_result.reason)
+            return run_result.reason
 
         self.context.check_cancelled()
         try:
             self.context.step(SCRIPT, work)
         except StepFailed:
-            if not verdicts:
+            if not run_results:
                 raise
-        return verdicts[0]
+        return run_results[0]
 
-    def _save_result(self, verdict: RunResult) -> None:
-        done = verdict.done
-        stored = ScriptResult(outcome=verdict.outcome, reason=verdict.reason[:4096])
+    def _save_result(self, run_result: RunResult) -> None:
+        done = run_result.done
+        stored = ScriptResult(outcome=run_result.outcome, reason=run_result.reason[:4096])
         if done is not None:
             stored = ScriptResult(
                 outcome=stored.outcome,
@@ -203,7 +203,7 @@ class Workflow:
                 stderr_truncated=done.stderr_truncated,
                 seconds=done.seconds,
             )
-        if done is None and verdict.outcome is not Outcome.UNKNOWN:  # the call that was to start it has refused
+        if done is None and run_result.outcome is not Outcome.UNKNOWN:  # the call that was to start it has refused
             self.context.journal.note(script_result=stored, script_begun=False)
         else:
             self.context.journal.note(script_result=stored)
@@ -225,89 +225,93 @@ class Workflow:
         )
         return RunResult(stored.outcome, stored.reason, done)
 
-    def _after(self, verdict: RunResult) -> RunResult:
-        """Run the steps after the script, whatever its outcome, and return the final verdict."""
+    def _after(self, run_result: RunResult) -> RunResult:
+        """Run the steps after the script, whatever its outcome, and return the final result."""
         context = self.context
         started = context.journal.facts.script_begun
-        if started and verdict.outcome in CHANGED:
+        if started and run_result.outcome in CHANGED:
             update.recreate(context)
-        if verdict.outcome is Outcome.NOTHING_TO_DO and context.journal.begun(update.RECREATE):
-            has_left = any(package.version for package in self._notes(verdict).left)
-            verdict = replace(verdict, outcome=Outcome.OK, reason=verdict.reason if has_left else "No package changes.")
-        if started and not context.job.dry_run and self._is_reachable(verdict):
-            verdict = self._verify(verdict)
+        if run_result.outcome is Outcome.NOTHING_TO_DO and context.journal.begun(update.RECREATE):
+            has_left = any(package.version for package in self._notes(run_result).left)
+            run_result = replace(
+                run_result, outcome=Outcome.OK, reason=run_result.reason if has_left else "No package changes."
+            )
+        if started and not context.job.dry_run and self._is_reachable(run_result):
+            run_result = self._verify(run_result)
         update.tidy(context)
         if context.journal.facts.ready:
             for number in hook.pending(context, lambda h: h.stage == "post" and h.on_failure == "always"):
                 context.attempt(hook.step_name(number), partial(hook.run, context, number))
         if started:
-            self._compare(verdict)
-        self._clean_up(verdict)
+            self._compare(run_result)
+        self._clean_up(run_result)
         restored = context.attempt("restore", lambda: guest_state.restore(context))
-        self._release(verdict, started=started)
-        return replace(verdict, reason=self._reason(verdict, restored=restored))
+        self._release(run_result, started=started)
+        return replace(run_result, reason=self._reason(run_result, restored=restored))
 
-    def _compare(self, verdict: RunResult) -> None:
-        changed = not self.context.job.dry_run and self._is_reachable(verdict)
-        comparison.conclude(self.context, verdict.done.stdout if verdict.done else b"", changed=changed)
-        if verdict.done is not None and verdict.outcome not in UNREACHABLE:
-            listing.record(self.context, verdict.done.stdout)
+    def _compare(self, run_result: RunResult) -> None:
+        changed = not self.context.job.dry_run and self._is_reachable(run_result)
+        comparison.conclude(self.context, run_result.done.stdout if run_result.done else b"", changed=changed)
+        if run_result.done is not None and run_result.outcome not in UNREACHABLE:
+            listing.record(self.context, run_result.done.stdout)
             readability.record(self.context)
 
-    def _is_reachable(self, verdict: RunResult) -> bool:
-        return verdict.outcome not in (*UNREACHABLE, Outcome.CANCELLED, *UNCHANGED)
+    def _is_reachable(self, run_result: RunResult) -> bool:
+        return run_result.outcome not in (*UNREACHABLE, Outcome.CANCELLED, *UNCHANGED)
 
-    def _verify(self, verdict: RunResult) -> RunResult:
+    def _verify(self, run_result: RunResult) -> RunResult:
         """Run the post hooks, the bake time and the probes, and roll the target back if they fail."""
         is_watched = self.context.journal.facts.baseline is not None
         if is_watched:
-            self._tell_the_watch(verdict)
-        failure = self._earlier_failure() or (None if is_watched else _failed_restart(verdict))
-        failure = failure or self._post_hooks(verdict) or self._before_probes(verdict) or self._check_health()
+            self._tell_the_watch(run_result)
+        failure = self._earlier_failure() or (None if is_watched else _failed_restart(run_result))
+        failure = failure or self._post_hooks(run_result) or self._before_probes(run_result) or self._check_health()
         if (recreation := update.failure(self.context)) and not self._earlier_failure():
             outcome, reason = recreation
             failure = replace(failure, reason=f"{reason} {failure.reason}") if failure else RunResult(outcome, reason)
         if failure is None:
-            return self._recovered(verdict)
+            return self._recovered(run_result)
         if outside := update.outside_data(self.context):
             why = f"It is not rolled back, since the old images would meet newer data of {', '.join(outside)[:500]}."
             failure = replace(failure, reason=f"{failure.reason} {why}")
         if failure.outcome is Outcome.CANCELLED or outside or not rollback.possible(self.context):
-            worse = failure if verdict.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else verdict
-            return replace(verdict, outcome=worse.outcome, reason=f"{failure.reason} The script: {verdict.reason}")
-        return self._roll_back(verdict, failure)
+            worse = failure if run_result.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else run_result
+            return replace(
+                run_result, outcome=worse.outcome, reason=f"{failure.reason} The script: {run_result.reason}"
+            )
+        return self._roll_back(run_result, failure)
 
-    def _tell_the_watch(self, verdict: RunResult) -> None:
+    def _tell_the_watch(self, run_result: RunResult) -> None:
         """Record the packages that were changed, and whether a reboot will follow."""
         context = self.context
-        stdout = verdict.done.stdout if verdict.done else b""
+        stdout = run_result.done.stdout if run_result.done else b""
         rule = context.plan.reboot
-        may_reboot = verdict.outcome in GOOD and not context.journal.facts.was_stopped
+        may_reboot = run_result.outcome in GOOD and not context.journal.facts.was_stopped
         reboots = may_reboot and (rule == "always" or (rule == "if-required" and note.read(stdout).reboot_required))
         changed = {package.name: package.version for package in packages_or_none(stdout) or ()}
         context.remember(changed_packages=changed, reboot_follows=bool(reboots))
 
-    def _recovered(self, verdict: RunResult) -> RunResult:
+    def _recovered(self, run_result: RunResult) -> RunResult:
         """Return a success for a script that was partial only by services which the watch has seen come back."""
-        notes, watch = self._notes(verdict), result.watch(self.context)
+        notes, watch = self._notes(run_result), result.watch(self.context)
         if (
-            verdict.outcome is not Outcome.PARTIAL
+            run_result.outcome is not Outcome.PARTIAL
             or not notes.ended_by_restarts
             or not watch
             or watch.result != "healthy"
         ):
-            return verdict
+            return run_result
         changed = self.context.journal.facts.changed_packages
-        return replace(verdict, outcome=Outcome.OK, reason=describe(len(changed), notes))
+        return replace(run_result, outcome=Outcome.OK, reason=describe(len(changed), notes))
 
     def _earlier_failure(self) -> RunResult | None:
         """Return why an earlier supervisor began a rollback; the probes may pass again by now."""
         cause = self.context.journal.facts.rollback_cause
         return RunResult(cause.outcome, cause.reason) if cause else None
 
-    def _post_hooks(self, verdict: RunResult) -> RunResult | None:
+    def _post_hooks(self, run_result: RunResult) -> RunResult | None:
         """Run the post hooks if the script changed packages; return the failure of a hook that must succeed."""
-        if verdict.outcome not in CHANGED:
+        if run_result.outcome not in CHANGED:
             return None
         for number, planned in enumerate(self.context.plan.hooks):
             if planned.stage != "post" or planned.on_failure == "always":
@@ -367,8 +371,8 @@ class Workflow:
         self.context.wait(seconds)
         return f"{seconds} s passed."
 
-    def _roll_back(self, verdict: RunResult, failure: RunResult) -> RunResult:
-        context, changed = self.context, f"{failure.reason} The script: {_without_restarts(verdict)}"
+    def _roll_back(self, run_result: RunResult, failure: RunResult) -> RunResult:
+        context, changed = self.context, f"{failure.reason} The script: {_without_restarts(run_result)}"
         context.journal.note(rollback_cause=Failure(failure.outcome, failure.reason))
         earlier = context.journal.ended("rollback")
         if earlier is None or earlier.outcome not in ("ok", "failed"):
@@ -378,37 +382,37 @@ class Workflow:
         how = back.reason if back else "The result of the rollback could not be recorded."
         good = back is not None and back.outcome == "ok"
         outcome = Outcome.ROLLED_BACK if good else Outcome.ROLLBACK_FAILED
-        return replace(verdict, outcome=outcome, reason=f"{how} {changed}")
+        return replace(run_result, outcome=outcome, reason=f"{how} {changed}")
 
-    def _release(self, verdict: RunResult, *, started: bool) -> None:
+    def _release(self, run_result: RunResult, *, started: bool) -> None:
         """Remove snapshots that are not needed any more; after a failure all are kept."""
         context = self.context
-        needless = not started or verdict.outcome in UNCHANGED
+        needless = not started or run_result.outcome in UNCHANGED
         snapshot_name = context.journal.facts.snapshot
         watch = result.watch(context)
-        is_well = verdict.outcome in GOOD and (watch is None or watch.result == "healthy") and not _unproven(context)
+        is_well = run_result.outcome in GOOD and (watch is None or watch.result == "healthy") and not _unproven(context)
         if (needless and snapshot_name) or (is_well and context.plan.protect.endswith("snapshot")):
             context.attempt("release", lambda: protection.release(context, needless=needless))
 
-    def _reason(self, verdict: RunResult, *, restored: bool) -> str:
+    def _reason(self, run_result: RunResult, *, restored: bool) -> str:
         """Add to a reason what is different about the target now, such as a guest that still runs."""
-        words, kept = [verdict.reason], protection.get_protection(self.context)
+        words, kept = [run_result.reason], protection.get_protection(self.context)
         if not self.context.journal.facts.rolled_back:
             words.append(update.summary(self.context))
-        if verdict.outcome not in (Outcome.UNHEALTHY, Outcome.ROLLBACK_FAILED):  # these name what is lost
+        if run_result.outcome not in (Outcome.UNHEALTHY, Outcome.ROLLBACK_FAILED):  # these name what is lost
             words.append(comparison.losses(self.context))
         if (watch := result.watch(self.context)) and watch.result == "unknown":
             words.append(f"Whether it is healthy is unknown. {watch.reason}")
-        elif verdict.outcome in GOOD and self.context.journal.begun("probe"):
+        elif run_result.outcome in GOOD and self.context.journal.begun("probe"):
             words.append(_unproven(self.context))
-        if verdict.outcome is Outcome.CANCELLED:
+        if run_result.outcome is Outcome.CANCELLED:
             words += self._left_by_cancel()
             if restored and self.context.journal.facts.started_guest:
                 words.append("The guest is stopped again, as before.")
         if not restored:
             step = self.context.journal.ended("restore")
             words.append(step.reason if step else "The guest may still be running, though it was stopped before.")
-        if verdict.outcome not in GOOD and kept and kept.kind == "snapshot" and kept.kept:
+        if run_result.outcome not in GOOD and kept and kept.kind == "snapshot" and kept.kept:
             words.append(f"Snapshot {kept.name} is kept.")
         if self.context.journal.facts.script_begun:
             words.append(self.context.journal.facts.protection_remark)
@@ -436,19 +440,19 @@ def _unproven(context: JobContext) -> str:
     return f"Whether it is healthy is unknown, since these probes could not run: {names[:1000]}." if names else ""
 
 
-def _failed_restart(verdict: RunResult) -> RunResult | None:
+def _failed_restart(run_result: RunResult) -> RunResult | None:
     """Return the failure of services that ran before the script restarted them; it needs no probe."""
-    stale = note.read(verdict.done.stdout).stale if verdict.done else []
+    stale = note.read(run_result.done.stdout).stale if run_result.done else []
     names = ", ".join(service.name for service in stale if service.why == "failed")
     return RunResult(Outcome.UNHEALTHY, f"Not running after the restart: {names[:1000]}.") if names else None
 
 
-def _without_restarts(verdict: RunResult) -> str:
+def _without_restarts(run_result: RunResult) -> str:
     """Return the reason of a script without its lists of restarts, which a rollback makes void."""
-    stdout = verdict.done.stdout if verdict.done else b""
+    stdout = run_result.done.stdout if run_result.done else b""
     notes = note.read(stdout)
-    if verdict.outcome not in GOOD or not (notes.stale or notes.restarted):
-        return verdict.reason
+    if run_result.outcome not in GOOD or not (notes.stale or notes.restarted):
+        return run_result.reason
     return describe(len(packages_or_none(stdout) or ()), note.Notes(left=notes.left))
 
 

@@ -84,7 +84,7 @@ class RehearsalSteps:
             return argv
         return script.limited(argv, self.context.journal.facts.rehearsed)
 
-    def complete(self, verdict: RunResult, report: PatchReport) -> tuple[RunResult, PatchReport]:
+    def complete(self, run_result: RunResult, report: PatchReport) -> tuple[RunResult, PatchReport]:
         """Add the rehearsal to the result of its job."""
         facts = self.context.journal.facts
         found = Rehearsal(
@@ -95,8 +95,8 @@ class RehearsalSteps:
             unproven=facts.unproven,
             left=facts.clone_left[:4096],
         )
-        words = [verdict.reason, found.summary() if found.result == "passed" else "", found.left]
-        return replace(verdict, reason=" ".join(filter(None, words))), replace(report, rehearsal=found)
+        words = [run_result.reason, found.summary() if found.result == "passed" else "", found.left]
+        return replace(run_result, reason=" ".join(filter(None, words))), replace(report, rehearsal=found)
 
     def _node(self, pve: PveGuest) -> Node:
         return Node(pending_clone.folder_of(self.context.directory.parent), pve.api, self.root, self.context.pace)

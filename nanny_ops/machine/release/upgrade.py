@@ -37,14 +37,14 @@ class Upgrade(Workflow):
             self.context.log(error)
         return super()._script()
 
-    def _before_probes(self, verdict: RunResult) -> RunResult | None:
-        if verdict.outcome not in GOOD:
-            is_untouched = verdict.done is not None and note.read(verdict.done.stdout).ended in _UNTOUCHED
+    def _before_probes(self, run_result: RunResult) -> RunResult | None:
+        if run_result.outcome not in GOOD:
+            is_untouched = run_result.done is not None and note.read(run_result.done.stdout).ended in _UNTOUCHED
             return None if is_untouched else RunResult(Outcome.UNHEALTHY, HALF_DONE)
         return reboot_and_compare(self.context)
 
-    def _verify(self, verdict: RunResult) -> RunResult:
-        context, final = self.context, super()._verify(verdict)
+    def _verify(self, run_result: RunResult) -> RunResult:
+        context, final = self.context, super()._verify(run_result)
         if final.outcome not in GOOD:
             return final
         leftovers.record(context)
@@ -58,14 +58,14 @@ class Upgrade(Workflow):
         step = context.journal.ended(network.STEP)
         return replace(final, reason=f"{reason} {step.reason}" if step and network.losses(context) else reason)
 
-    def _clean_up(self, verdict: RunResult) -> None:
+    def _clean_up(self, run_result: RunResult) -> None:
         # A script whose end is unknown may still be installing from there.
-        if self.context.journal.begun(download.STEP) and verdict.outcome is not Outcome.UNKNOWN:
+        if self.context.journal.begun(download.STEP) and run_result.outcome is not Outcome.UNKNOWN:
             self.context.attempt("clean", partial(download.remove, self.context))
 
-    def report(self, verdict: RunResult) -> PatchReport:
+    def report(self, run_result: RunResult) -> PatchReport:
         """Return the report of a patch, as the reboot or the rollback has left the guest, and with what is to do."""
-        context, facts, report = self.context, self.context.journal.facts, super().report(verdict)
+        context, facts, report = self.context, self.context.journal.facts, super().report(run_result)
         readiness = facts.readiness
         is_upgraded = not report.rolled_back and facts.script_outcome is Outcome.OK
         details = ReleaseReport(
