@@ -40,6 +40,6 @@ def describe_surplus(privileges: Collection[str] | None) -> str:
         return ""
     return (
         f"The agent's own API token has {', '.join(privileges)}, which only jobs need. Whoever takes over the daemon "
-        "could use the token whatever the policy says. Run the line of 'nanny-ops join' on the node, which leaves the "
+        "could use the token whatever the policy says. Run the line of 'nanny-ops join' on each node, which leaves the "
         f"daemon only {AUDITOR}."
     )

@@ -84,7 +84,7 @@ def cluster(whole_lab: Lab) -> Iterator[Cluster]:
 def test_the_documented_privileges_are_those_that_the_role_grants() -> None:
     page = (ROOT / "docs/ansible-reference.md").read_text()
     rows = re.findall(r"^\| (?:always|`(look|jobs): (\w+)`) \| [^|]+ \| ([^|]+) \| ([^|]+) \|$", page, re.MULTILINE)
-    assert {name or "look" for _, name, _, _ in rows} == set(PERMISSIONS) - {"guest_agents_audit"}
+    assert {name or "look" for _, name, _, _ in rows} == set(PERMISSIONS)
     variables = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/proxmox_access/vars/main.yml"
     of_reader = NativeEnvironment().from_string(
         yaml.safe_load(variables.read_text())["proxmox_access_kinds"]["look"]["may"]

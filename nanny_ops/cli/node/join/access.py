@@ -6,7 +6,7 @@ names differ from those of the Ansible role and of the manual, whose users are n
 
 import json
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -32,6 +32,9 @@ from nanny_ops.protocol.pve.pve_access import (
 )
 
 COMMENT = "nanny-ops; 'nanny-agent leave' removes it"
+#: The comment of a reader's token whose agent leaves backups and guest agents to its helper. It tells the joins of
+#: other nodes so, which can ask neither that agent nor, before they are registered, the control plane.
+ONLY_AUDITS = f"{COMMENT}; its agent only audits"
 #: Our roles, and the user for which each was made.
 ROLES = {FORMER_ROLE: READER, JOB_ROLE: WORKER, SOURCE_ROLE: WORKER, CLONE_ROLE: WORKER}
 
@@ -71,7 +74,7 @@ def token_name(node: str) -> str:
 
 
 def plan_users(present: Present, release: str) -> Iterator[Step]:
-    """Yield the steps that give both users their roles, and take from the reader what only jobs need.
+    """Yield the steps that give both users their roles.
 
     The role of jobs only gains privileges: while a cluster is upgraded, its nodes need those of both releases.
     """
@@ -86,7 +89,6 @@ def plan_users(present: Present, release: str) -> Iterator[Step]:
         if any(("/", user, name) not in present.grants - present.narrow for name in names):
             text = f"Give {user} {' and '.join(names)} on /"
             yield _pveum(text, "acl", "modify", "/", "--users", user, "--roles", ",".join(names))
-    yield from _plan_revocation(present)
 
 
 def plan_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
@@ -113,16 +115,45 @@ def _plan_role(present: Present, role: str, privileges: tuple[str, ...], purpose
         yield _pveum(text, "role", "modify", role, "--append", "1", "--privs", ",".join(missing))
 
 
-def _plan_revocation(present: Present) -> Iterator[Step]:
-    for path, user, role in sorted(present.grants):
-        surplus = surplus_of(present.roles.get(role, ()))
-        if user == READER and (surplus or role == FORMER_ROLE):
-            text = f"Take the role {role} on {path} from {user}; the agents do without {', '.join(surplus) or 'it'}"
-            yield _pveum(text, "acl", "delete", path, "--users", user, "--roles", role)
+def in_need_of_surplus(present: Present, nodes: Collection[str]) -> list[str]:
+    """Return those nodes whose agents may use what the reader has beyond auditing: an earlier release joined them."""
+    if not _surplus_grants(present):
+        return []
+    tokens = present.users.get(READER, {}).get("tokens") or {}
+    unmarked = {name for name, token in tokens.items() if token.get("comment") != ONLY_AUDITS}
+    return [node for node in nodes if token_name(node) in unmarked]
+
+
+def plan_revocation(present: Present, node: str, others: Collection[str]) -> Iterator[Step]:
+    """Yield the steps that take from the reader what only jobs need, for a node whose agent does without it.
+
+    All nodes share the reader. While the agent of another may need it, only this node's token is marked.
+    """
+    if in_need_of_surplus(present, others):
+        if in_need_of_surplus(present, [node]):
+            name = token_name(node)
+            text = f"Note in the comment of {READER}!{name} that this agent only audits"
+            yield _pveum(text, "user", "token", "modify", READER, name, "--comment", ONLY_AUDITS)
+        return
+    for path, role in _surplus_grants(present):
+        surplus = ", ".join(surplus_of(present.roles.get(role, ()))) or "it"
+        text = f"Take the role {role} on {path} from {READER}; the agents do without {surplus}"
+        yield _pveum(text, "acl", "delete", path, "--users", READER, "--roles", role)
     yield from _plan_role_removal(present, FORMER_ROLE)
 
 
-def plan_token(present: Present, user: str, node: str, file: Path, is_refused: Callable[[str], bool]) -> Iterator[Step]:
+def _surplus_grants(present: Present) -> list[tuple[str, str]]:
+    """Return path and role of each grant that lets the reader do more than audit."""
+    return [
+        (path, role)
+        for path, user, role in sorted(present.grants)
+        if user == READER and (role == FORMER_ROLE or surplus_of(present.roles.get(role, ())))
+    ]
+
+
+def plan_token(
+    present: Present, user: str, node: str, file: Path, is_refused: Callable[[str], bool], comment: str = COMMENT
+) -> Iterator[Step]:
     """Yield the step that puts a working token of this node into a file, unless it has one."""
     name, held = token_name(node), read(file).strip()
     held_id, exists = held.partition("=")[0], name in present.tokens(user)
@@ -133,7 +164,7 @@ def plan_token(present: Present, user: str, node: str, file: Path, is_refused: C
     text = f"{'Replace' if exists else 'Create'} the API token {user}!{name}, and save it in {file}"
     if "=" in held and "!" in held_id and held_id != f"{user}!{name}":
         text += f"; {held_id} is no longer used here, and stays in Proxmox VE"
-    yield Step(text, partial(_make_token, user, name, file, replace=exists))
+    yield Step(text, partial(_make_token, user, name, file, comment, replace=exists))
 
 
 def plan_removal(present: Present, node: str) -> Iterator[Step]:
@@ -161,11 +192,11 @@ def _pveum(text: str, *words: str) -> Step:
     return Step(text, partial(must, "pveum", *words))
 
 
-def _make_token(user: str, name: str, file: Path, *, replace: bool) -> None:
+def _make_token(user: str, name: str, file: Path, comment: str, *, replace: bool) -> None:
     """Create a token; Proxmox VE shows its secret only now, so one whose secret is lost is replaced."""
     if replace:
         must("pveum", "user", "token", "delete", user, name)
-    options = ("--privsep", "0", "--comment", COMMENT, "--output-format", "json")
+    options = ("--privsep", "0", "--comment", comment, "--output-format", "json")
     printed = must("pveum", "user", "token", "add", user, name, *options)
     try:
         secret = json.loads(printed)["value"]

@@ -105,6 +105,11 @@ class Joining:
         """Return the file of the policy."""
         return Path(self.settings.policy_file or policy.DEFAULT_FILE)
 
+    @property
+    def _keeps_version(self) -> bool:
+        """Return whether this runs from a package that will not replace the agent, which may thus be older."""
+        return bool(self.options.package) and installation.is_from_wheelhouse()
+
     def answer(self) -> Allowance | None:
         """Return what the node allows, asking if necessary; None keeps its policy. Raises SettingsError."""
         given: Allowance | None = self.options.allow
@@ -117,7 +122,7 @@ class Joining:
         """Return the steps; the agent is started last, so that an earlier failure leaves it as it was."""
         known = control_plane.progress(self.settings, self.dependencies)
         steps: list[Step] = []
-        if self.options.package and installation.is_from_wheelhouse():
+        if self._keeps_version:
             print("The agent was installed from a wheelhouse, and stays at its version.")
         elif self.options.package:
             steps += installation.plan_package(self.options.package)
@@ -142,8 +147,14 @@ class Joining:
         steps = list(access.plan_users(present, self.cluster.release))
         if self.options.rehearsals:
             steps += access.plan_rehearsals(present, Pvesh())
-        for user, file in ((READER, READ_TOKEN), (WORKER, helper_settings.load(None).pve_token_file)):
-            steps += access.plan_token(present, user, node, file, self._is_refused)
+        comment = access.COMMENT if self._keeps_version else access.ONLY_AUDITS
+        steps += access.plan_token(present, READER, node, READ_TOKEN, self._is_refused, comment)
+        steps += access.plan_token(present, WORKER, node, helper_settings.load(None).pve_token_file, self._is_refused)
+        others = [member.name for member in self.cluster.others]
+        if not self._keeps_version:
+            steps += access.plan_revocation(present, node, others)
+        if waiting := access.in_need_of_surplus(present, others):
+            print(f"{READER} keeps its further privileges until this has run on {', '.join(waiting)} too.")
         if steps:
             require_quorum(self.cluster)
         return steps

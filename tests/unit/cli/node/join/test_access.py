@@ -37,7 +37,8 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
 def plan(release: str, folder: Path) -> list[step.Step]:
     present = access.read_present(Pvesh())
     tokens = (access.plan_token(present, user, "pve1", folder / user, lambda _: False) for user in (READER, WORKER))
-    return [*access.plan_users(present, release), *(one for steps in tokens for one in steps)]
+    steps = [*access.plan_users(present, release), *(one for steps in tokens for one in steps)]
+    return [*steps, *access.plan_revocation(present, "pve1", ["pve2"])]
 
 
 def test_users_roles_and_tokens_are_created_once_and_removed(lab: Lab, tmp_path: Path) -> None:
@@ -113,9 +114,29 @@ def test_a_repeated_join_takes_the_former_privileges_from_the_reader(lab: Lab, t
     assert "NannyOpsDetails" not in lab.access.custom
 
 
+def test_the_former_role_stays_until_the_last_older_agent_has_joined_again(lab: Lab, tmp_path: Path) -> None:
+    step.make(plan("9.2", tmp_path), "")
+    for node in ("pve2", "removed"):
+        step.must(
+            "pveum", "user", "token", "add", READER, f"node-{node}", "--privsep", "0", "--comment", access.COMMENT
+        )
+    lab.access.custom["NannyOpsDetails"] = frozenset({"Datastore.AllocateSpace", "VM.Backup"})
+    lab.access.grants.append(Grant("/", READER, "NannyOpsDetails"))
+    step.make(plan("9.2", tmp_path), "")
+    assert ("VM.Backup" in lab.access.privileges(f"{READER}!node-pve2", "/vms/101"), plan("9.2", tmp_path)) == (
+        True,
+        [],
+    )
+    step.make(list(access.plan_revocation(access.read_present(Pvesh()), "pve2", ["pve1"])), "")
+    assert "VM.Backup" not in lab.access.privileges(f"{READER}!node-pve2", "/vms/101")
+    assert "NannyOpsDetails" not in lab.access.custom
+
+
 def test_former_role_is_revoked_only_from_our_own_user() -> None:
     grants = {("/", who, "NannyOpsDetails") for who in (READER, "ada@pve")}
-    texts = [one.text for one in access.plan_users(Present({"NannyOpsDetails": {"VM.Backup"}}, {}, grants), "9.2")]
+    texts = [
+        one.text for one in access.plan_revocation(Present({"NannyOpsDetails": {"VM.Backup"}}, {}, grants), "a", [])
+    ]
     assert [text.partition(";")[0] for text in texts if "Details" in text] == [
         f"Take the role NannyOpsDetails on / from {READER}"
     ]

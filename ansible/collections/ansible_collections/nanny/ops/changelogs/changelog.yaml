@@ -150,3 +150,14 @@ releases:
         a warning.
       release_summary: Careful patch nights, CVEs, and warnings about what will not work.
     release_date: '2026-12-27'
+  0.4.0:
+    changes:
+      bugfixes:
+      - proxmox_access role - ``backup_age``, and ``guest_agents`` on Proxmox VE 8,
+        grant their privileges again, which older agents need. For a current agent,
+        leave the first out and write ``guest_agents_audit`` for the second.
+      minor_changes:
+      - investigation - new option ``careful`` for an approved patch.
+      - patch, rollout, schedule - new option ``keep_backups``.
+      release_summary: Options of earlier releases mean what they meant.
+    release_date: '2026-12-29'

@@ -26,12 +26,15 @@ argument_specs:
         description:
           - What the agent may read in addition to C(Sys.Audit), C(VM.Audit), C(Datastore.Audit) and C(Pool.Audit).
           - V(updates) reads pending updates of nodes, with C(Sys.Modify) on C(/nodes), which also allows changes.
-          - V(backup_age) grants nothing, since the agent's helper lists backups.
-          - V(guest_agents) queries guest agents in virtual machines, with C(VM.GuestAgent.Audit). On Proxmox VE 8 it
-            grants nothing, and the helper queries them.
+          - V(guest_agents_audit) queries guest agents in virtual machines, with C(VM.GuestAgent.Audit). On Proxmox VE 8
+            it grants nothing, and the agent's helper queries them.
+          - V(guest_agents) does the same, but on Proxmox VE 8 with C(VM.Monitor), which also runs commands.
+          - V(backup_age) reads the newest backup of each guest, with C(VM.Backup) and C(Datastore.AllocateSpace), which
+            also delete backups.
+          - The last two are for older agents, whose helper does not read these things.
         type: list
         elements: str
-        choices: [backup_age, guest_agents, updates]
+        choices: [backup_age, guest_agents, guest_agents_audit, updates]
         default: []
       proxmox_access_jobs:
         description:

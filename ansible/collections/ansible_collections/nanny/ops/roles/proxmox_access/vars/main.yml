@@ -4,10 +4,7 @@ proxmox_access_kinds:
   look:
     user: "{{ proxmox_access_look_user }}"
     role: NannyLook
-    # The agent's helper lists backups, and asks guest agents where no privilege allows only that.
-    may: >-
-      {{ proxmox_access_look | reject('eq', 'backup_age')
-         | map('replace', 'guest_agents', 'guest_agents_audit') | list }}
+    may: "{{ proxmox_access_look }}"
     guests: [/vms]
     storages: [/storage]
     wanted: "{{ proxmox_access_state == 'present' }}"
