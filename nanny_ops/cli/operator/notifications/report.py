@@ -7,7 +7,7 @@ import typer
 
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.report import as_text, last_night, shorten
@@ -20,7 +20,8 @@ SEARCHED = 500
 
 @app.command()
 def report(
-    which: Annotated[str, typer.Argument(help="Name of a schedule or rollout, or an ID; else the last run.")] = "",
+    which: Annotated[str, typer.Argument(help="Name of a schedule or rollout, or an ID; else the newest.")] = "",
+    last_run: Annotated[bool, typer.Option("--last-run", help="The newest that is not of a single patch.")] = False,
     full: Annotated[bool, typer.Option("--full", help="Every target by itself, also in a large fleet.")] = False,
     listing: Annotated[bool, typer.Option("--list", help="List the reports instead.")] = False,
     limit: Limit = 50,
@@ -32,7 +33,7 @@ def report(
             rows = [asdict(item) for item in client.reports(SEARCHED if which else limit) if which in {"", item.name}]
             show(rows[:limit], COLUMNS, as_json=as_json)
             return
-        found, address = client.report(_find(client, which)), client.url.rstrip("/")
+        found, address = client.report(_find(client, which, last_run=last_run)), client.url.rstrip("/")
     if as_json:
         show_one(asdict(found), as_json=True)
         return
@@ -40,7 +41,7 @@ def report(
     typer.echo("\n\n".join(filter(None, [f"{found.title}\n{found.lead}", text])))
 
 
-def _find(client: Client, which: str) -> str:
+def _find(client: Client, which: str, *, last_run: bool) -> str:
     """Return the ID of the newest report that fits; the control plane also knows those of a schedule's rollouts."""
     listed = client.reports(SEARCHED)
     if which:
@@ -50,6 +51,10 @@ def _find(client: Client, which: str) -> str:
             if which == one.name or which in {one.id[: len(which)], one.id.partition("-")[2][: len(which)]}
         )
         return next((one.id for one in fits), which)
-    if (newest := last_night(listed)) is None:
+    if (run := last_night(listed)) is None:
         raise NotFound("There is no report yet. Add a schedule with 'nanny-ops schedule add sat 02:00'.")
-    return newest.id
+    if last_run:
+        return run.id
+    if run.id != listed[0].id:
+        typer.echo(printable(f"This is a single patch; --last-run shows the report of {run.name}."), err=True)
+    return listed[0].id

@@ -13,6 +13,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli.operator.fleet import status, updates
 from nanny_ops.cli.operator.investigations import investigation
 from nanny_ops.cli.operator.main import app
+from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import order, patch_now, reboot
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError, Unreachable
@@ -37,7 +38,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
             yield "", {}
 
     monkeypatch.setattr(Client, "watch", watch)
-    for module in (status, updates, patch_now, reboot, investigation):
+    for module in (status, updates, patch_now, reboot, investigation, report):
         monkeypatch.setattr(module, "connect", order.connect)
     return simulated
 
@@ -118,6 +119,14 @@ def test_the_question_about_last_night_gets_the_report(fleet: TestClient) -> Non
     assert "no patch run yet" in ask()
     run("patch shop wiki --yes")
     assert "shop, wiki: 2 patched" in ask()
+
+
+def test_the_report_after_a_single_patch_is_that_of_the_patch() -> None:
+    run("patch shop wiki --yes")
+    run("patch log --yes")
+    newest = run("report")
+    assert (newest.stdout.startswith("log: "), "--last-run shows" in newest.stderr) == (True, True), newest.output
+    assert run("report --last-run").stdout.startswith("shop, wiki: 2 patched")
 
 
 def test_a_dry_run_does_not_say_that_it_patches() -> None:
