@@ -42,7 +42,11 @@ class InvestigationCalls(Calls):
         """Cancel an investigation. Raises NotFound, Forbidden, and Conflict if it has ended."""
         return self._record(wire.Investigation, self._object("POST", f"{PATH}/{segment(investigation_id)}/cancel"))
 
-    def approve_action(self, investigation_id: str, number: int) -> wire.ProposedAction:
-        """Approve a proposed action, which runs if a new check confirms it. Raises NotFound, Forbidden, Conflict."""
+    def approve_action(self, investigation_id: str, number: int, *, careful: bool = False) -> wire.ProposedAction:
+        """Approve a proposed action, which runs if a new check confirms it. Raises NotFound, Forbidden, Conflict.
+
+        With ``careful``, the patch of a guest gets the careful defaults; otherwise it has no snapshot.
+        """
         path = f"{PATH}/{segment(investigation_id)}/actions/{number}/approve"
+        path += "?careful=true" if careful else ""
         return self._record(wire.ProposedAction, self._object("POST", path))

@@ -25,7 +25,8 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound
 from nanny_ops.protocol.diagnosis import Diagnosis
 from nanny_ops.protocol.investigation import ProposedAction
-from nanny_ops.protocol.logic import careful, target_key
+from nanny_ops.protocol.logic import careful as careful_defaults
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.playbook_run import PlaybookRunRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -55,7 +56,9 @@ class Approvals:
     playbooks: Catalogue
     folders: Folders
 
-    def approve(self, tx: Tx, person: Person, investigation_id: str, number: int, now: datetime) -> ProposedAction:
+    def approve(
+        self, tx: Tx, person: Person, investigation_id: str, number: int, now: datetime, *, careful: bool = False
+    ) -> ProposedAction:
         """Start the check of an action, unless it is under way or ordered. Raises NotFound, Forbidden, Conflict."""
         source = investigation_kind.get(tx, person, investigation_id)
         person.require(source.team_id, "operator", "patch")
@@ -69,9 +72,10 @@ class Approvals:
         if action.action == "playbook":
             self._playbook_request(tx, person, source, action)
         else:
-            self._draft_action(tx, person, source, action, now)
+            self._draft_action(tx, person, source, action, now, careful=careful)
         check = self._draft(tx, person, source, "investigation", source.request, now)
-        link = {"approval": {"investigation_id": source.id, "number": number}, "rules_only": action.rule != MODEL_RULE}
+        approval = {"investigation_id": source.id, "number": number, "careful": careful}
+        link = {"approval": approval, "rules_only": action.rule != MODEL_RULE}
         lifecycle.create(tx, replace(check, request={**check.request, **link}))
         detail = {"proposed": action.action, "argument": action.argument, "check": check.id}
         audit.note(tx, "investigation.approve", source.id, now, source.team_id, **detail)
@@ -86,25 +90,27 @@ class Approvals:
         action = investigation_kind.KIND.to_response(source).actions[link.number - 1]
         try:
             _require_confirmed(action, diagnosis)
-            order_id = self._place(tx, _approver(tx, check), source, action, now)
+            order_id = self._place(tx, _approver(tx, check), source, action, now, careful=link.careful)
         except NannyError as error:
             _save(tx, source, replace(action, state="dropped", reason=error.message))
         else:
             _save(tx, source, replace(action, state="ordered", order_id=order_id))
 
-    def _place(self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime) -> str:
+    def _place(
+        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime, *, careful: bool
+    ) -> str:
         if action.action != "playbook":
-            return lifecycle.create(tx, self._draft_action(tx, person, source, action, now)).id
+            return lifecycle.create(tx, self._draft_action(tx, person, source, action, now, careful=careful)).id
         request = self._playbook_request(tx, person, source, action)
         entry = self.playbooks.find(request.playbook)
         digest = self.playbooks.digest(entry, request.vars)
         return playbook_run.place(tx, person, request, entry, digest, self.folders.home, self.settings, now)[0].id
 
     def _draft_action(
-        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime
+        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime, *, careful: bool
     ) -> StoredOrder:
         orders: dict[str, tuple[Kind, dict[str, Any]]] = {
-            "patch": ("patch", careful.policy({}) if source.vmid else {"mode": "apply"}),
+            "patch": ("patch", careful_defaults.policy({}) if careful and source.vmid else {"mode": "apply"}),
             "reboot": ("reboot", {"reason": f"Proposed by {source.id}"}),
             "service_restart": ("restart", {"unit": action.argument}),
         }

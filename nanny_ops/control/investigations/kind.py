@@ -48,6 +48,8 @@ class ApprovedAction:
 
     investigation_id: str
     number: int
+    #: Whether the patch of a guest gets the careful defaults.
+    careful: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

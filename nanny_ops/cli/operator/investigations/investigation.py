@@ -30,6 +30,7 @@ from nanny_ops.protocol.investigation import (
     Priority,
     effect,
 )
+from nanny_ops.protocol.logic.careful import NO_PROTECTION
 from nanny_ops.protocol.operation import GOOD, Status
 from nanny_ops.protocol.watch import END
 
@@ -123,6 +124,9 @@ def cancel(investigation: InvestigationId, as_json: AsJson = False) -> None:
 def approve(
     investigation: InvestigationId,
     number: Annotated[int, typer.Argument(metavar="ACTION", min=1, help="The number of a proposed action.")],
+    careful: Annotated[
+        bool, typer.Option("--careful", help="Patch a guest with a snapshot, a health check and a rollback.")
+    ] = False,
     yes: Yes = False,
     watch: Annotated[
         bool, typer.Option("--watch", help="Follow the check and the order; exit code 1 if one fails.")
@@ -134,9 +138,11 @@ def approve(
         found = client.investigation(investigation)
         if number > len(found.actions):
             raise NotFound(f"There is no action {number}; this investigation proposes {len(found.actions) or 'none'}.")
+        if found.actions[number - 1].action == "patch" and not careful:
+            typer.echo(f"{NO_PROTECTION} For a guest, add --careful.", err=True)
         if not (yes or confirm(printable(f"{_where(client, found)}: {effect(found.actions[number - 1])}?"))):
             raise typer.Exit(1)
-        action = client.approve_action(found.id, number)
+        action = client.approve_action(found.id, number, careful=careful)
         if watch:
             follow_order(client, client.investigation(action.check_id), "investigation", "orders", as_json=as_json)
             action = client.investigation(found.id).actions[number - 1]

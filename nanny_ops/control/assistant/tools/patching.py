@@ -51,6 +51,10 @@ class Patch(Filter):
     reboot: bool = Field(default=False, description="Reboot where an update requires it, except nodes")
     always_reboot: bool = Field(default=False, description="Reboot each patched target, except nodes")
     require_snapshot: bool = Field(default=False, description="Patch only what can get a snapshot first")
+    careful: bool = Field(
+        default=False,
+        description="Recommended: check the services of guests, restart stale ones, and back up what gets no snapshot",
+    )
     when: Name = Field(default="now", description="now, tonight, saturday at 02:00, in 3 hours, or ISO 8601")
     window: Name | None = Field(default=None, description="A maintenance window to use instead of a time")
 
@@ -138,7 +142,9 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
     given: dict[str, Any] = {"mode": "apply", "only": only, "security_only": args.security_only, "dist_upgrade": whole}
     if args.require_snapshot:
         given["protect"] = "require-snapshot"
-    policy = convert(careful.policy(given) if targets[0].vmid else given, PatchTerms)
+    if targets[0].vmid:
+        given = careful.policy(given) if args.careful else {"protect": "prefer-snapshot"} | given
+    policy = convert(given, PatchTerms)
     return RolloutRequest(
         policy=policy,
         reboot="never"

@@ -163,12 +163,16 @@ add_routes(router, "investigation", cancel=Route("Cancel an investigation; needs
 
 @router.post("/{investigation_id}/actions/{number}/approve", responses=REFUSED)
 async def approve_investigation_action(
-    investigation_id: str, number: Annotated[int, Path(ge=1, le=1000)], person: AsPerson, control: Control
+    investigation_id: str,
+    number: Annotated[int, Path(ge=1, le=1000)],
+    person: AsPerson,
+    control: Control,
+    careful: Annotated[bool, Query(description="Give the patch of a guest the careful defaults.")] = False,
 ) -> ProposedAction:
     """Approve a proposed action, which runs if a new check confirms it; needs the role that its order needs."""
     approvals = control.investigator.approvals
     return await agent_query.place(
-        control, lambda tx: approvals.approve(tx, person, investigation_id, number, control.clock())
+        control, lambda tx: approvals.approve(tx, person, investigation_id, number, control.clock(), careful=careful)
     )
 
 

@@ -58,6 +58,15 @@ async def test_a_confirmed_action_is_ordered_once(site: Site, operator: Person) 
     assert site.orders("restart")[0].request["unit"] == "app.service"
 
 
+@pytest.mark.parametrize("careful", [False, True])
+async def test_a_patch_gets_the_careful_defaults_only_on_request(site: Site, operator: Person, careful: bool) -> None:
+    key, approvals = (await site.run(site.place(vmid=100))).id, site.investigator.approvals
+    action = site.write(lambda tx: approvals.approve(tx, operator, key, 3, site.now, careful=careful))
+    await site.run(action.check_id)
+    [placed] = site.orders("patch")
+    assert ("protect" in placed.request, "probes" in placed.request) == (careful, careful)
+
+
 async def test_a_playbook_needs_an_admin_and_runs_on_the_target_alone(site: Site, operator: Person) -> None:
     key, admin = (await site.run()).id, account(site, "admin")
     refused = [

@@ -61,6 +61,19 @@ async def test_a_named_window_is_used(site: Site) -> None:
     assert rollout.request["policy"]["dist_upgrade"]
 
 
+async def test_the_tool_keeps_its_defaults_and_a_conversation_gets_the_careful_ones(site: Site) -> None:
+    [asked] = (await site.ask("patch web1")).pending_actions
+    plain, careful = (
+        site.call("patch_targets", targets=["web1"], **more).actions[-1] for more in ({}, {"careful": True})
+    )
+    policy = plain.arguments["request"]["policy"]
+    names = ("protect", "probes", "restart_services", "backup_storage")
+    assert [policy[name] for name in names] == ["prefer-snapshot", [], False, ""]
+    policy = careful.arguments["request"]["policy"]
+    assert (policy["restart_services"], policy["backup_storage"]) == (True, "@auto")
+    assert asked.arguments["request"]["policy"] == policy
+
+
 def test_a_node_is_never_rebooted(known: Site) -> None:
     action = known.call("patch_targets", targets=["pve1"], reboot=True, always_reboot=True).actions[-1]
     assert action.arguments["request"]["reboot"] == "never"

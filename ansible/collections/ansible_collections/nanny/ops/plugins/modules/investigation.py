@@ -60,6 +60,10 @@ options:
   action:
     description: The number of the action to approve.
     type: int
+  careful:
+    description: Give the approved patch of a guest the careful defaults; otherwise it has no snapshot and no rollback.
+    type: bool
+    version_added: 0.4.0
   wait:
     description: Whether to wait for the diagnosis, or until an approved action is ordered.
     type: bool
@@ -139,6 +143,7 @@ SPEC = {
     "idempotency_key": {"type": "str", "no_log": False},
     "investigation_id": {"type": "str"},
     "action": {"type": "int"},
+    "careful": {"type": "bool"},
     "wait": {"type": "bool", "default": True},
     "wait_timeout": {"type": "int", "default": 900},
 }
@@ -179,7 +184,10 @@ def _approve(module, plane, investigation):
         module.fail_json(msg="There is no action %d; this investigation proposes %d." % (number, len(actions)))
     changed = actions[number - 1]["state"] in ("proposed", "dropped")
     if not module.check_mode:
-        action = plane.ask("approve action", repeat=True, investigation_id=investigation["id"], number=str(number))
+        query = {"careful": True} if module.params["careful"] else {}
+        action = plane.ask(
+            "approve action", query=query, repeat=True, investigation_id=investigation["id"], number=str(number)
+        )
         if module.params["wait"]:
             _wait(module, plane, action["check_id"])
         investigation = _get(plane, investigation["id"])
