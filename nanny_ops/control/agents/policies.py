@@ -75,6 +75,12 @@ def require_allowed(
             raise Conflict(refusal + remedies.get(subject, ""), policy=policy.file)
 
 
+def pinned_scripts(tx: Tx, agent: Agent) -> list[str] | None:
+    """Return the SHA-256 of the scripts that an agent's last reported policy allows; None if it allows any."""
+    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
+    return None if reported is None else _restored(reported).scripts
+
+
 def require_rehearsals(tx: Tx, agent: Agent, now: datetime) -> None:
     """Raise Conflict if the agent's recently reported policy does not allow rehearsals."""
     reported = policy_store.get_last(tx, agent.id, (agent.team_id,))

@@ -38,7 +38,7 @@ from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol.agents.feature import BACKUP_FALLBACK, RESTART_SERVICES
-from nanny_ops.protocol.agents.policy import JobToken, PolicyReport, how_to_allow_order
+from nanny_ops.protocol.agents.policy import JobToken, PolicyReport, how_to_allow, how_to_allow_order
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
@@ -144,8 +144,18 @@ class Forecast:
             return ""
         return script_support.obstacle(machine.agent, scripts.named(self._tx, script_id, [self._team_id]), feature)
 
+    def _of_pinned_script(self, machine: Candidate, agent: Agent) -> Iterator[str]:
+        policy = self._policy(agent)
+        if policy is None or policy.scripts is None or self._work.terms.script_id:
+            return
+        if script_id := self._draft(machine)[0]:
+            script = scripts.named(self._tx, script_id, [self._team_id])
+            if newer := scripts.replacement_of(script):
+                yield f"Its node pins an earlier version of the script {script.name}, so it gets that. {how_to_allow(newer)}"
+
     def _of_updates(self, machine: Candidate, agent: Agent) -> Iterator[str]:
         terms = self._work.terms
+        yield from self._of_pinned_script(machine, agent)
         if terms.restart_services and terms.mode == "apply" and (lacking := self.lacking(machine, RESTART_SERVICES)):
             yield f"{lacking} cannot restart services, so these may still need a restart afterwards."
         if terms.rehearse and terms.mode == "apply" and not target_key.parse(machine.target).is_container:

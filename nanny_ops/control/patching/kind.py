@@ -116,7 +116,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(stored)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
-        policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=[script, *hooks])
+        # A release upgrade runs the agent's own script, under a permission of its own.
+        fetched = hooks if isinstance(request, patch_upgrade.UpgradePatch) else [script, *hooks]
+        if fetched:
+            policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=fetched)
         if request.rehearse and request.mode == "apply" and target_key.parse(target.name).is_container:
             policies.require_rehearsals(tx, agent, now)
         return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
@@ -349,7 +352,7 @@ def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: tu
 
 
 def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Script:
-    """Return the script that is named, or the shipped one for what the target runs."""
+    """Return the script that is named, or the shipped one for the target, in a version that its node allows."""
     if script_id:
         return scripts.named(tx, script_id, [agent.team_id])
     guest, families = target.guest, [agent.platform, agent.platform_family]
@@ -358,4 +361,4 @@ def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Scri
     words = patch_status.system_names(tx, agent, target.name, families)
     if guest is not None and guest.kind == "qemu" and not named(words):
         raise NoScriptForTarget(f"{guest_system.unknown_reason(tx, guest)} Or name a script with script_id.")
-    return scripts.for_families(tx, words)
+    return scripts.among(tx, scripts.for_families(tx, words), policies.pinned_scripts(tx, agent))

@@ -8,7 +8,12 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import release_upgrade_store
+from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.release_upgrade import OPERATION, SNAPSHOT_HOURS
+
+
+class UpgradePatch(PatchRequest):
+    """The request for the patch that becomes an upgrade; no body of the API is read as one."""
 
 
 def is_upgrade(order: StoredOrder) -> bool:

@@ -19,7 +19,6 @@ from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.policy import how_to_allow_order
 from nanny_ops.protocol.logic import next_release
-from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_order import Protect
 from nanny_ops.protocol.readiness import CHECKS, ReadinessReport
 from nanny_ops.protocol.release_upgrade import NO_SNAPSHOT, OPERATION, ReleaseUpgrade, ReleaseUpgradeRequest
@@ -67,7 +66,8 @@ def place(tx: Tx, person: Person, request: ReleaseUpgradeRequest, key: str, now:
     terms = {field.name: getattr(request, field.name) for field in fields(request) if field.name != "overrides"}
     terms["expires_at"] = request.expires_at or stamp(now + LIFETIME)
     protect: Protect = "prefer-snapshot" if NO_SNAPSHOT in request.overrides else "require-snapshot"
-    order = order_service.draft(tx, person, "patch", agent, PatchRequest(mode="apply", protect=protect, **terms), now)
+    patch = patch_upgrade.UpgradePatch(mode="apply", protect=protect, **terms)
+    order = order_service.draft(tx, person, "patch", agent, patch, now)
     upgrade = ReleaseUpgrade(to=NEW, overrides=sorted(set(request.overrides)))
     spec = {**order.request, "release_upgrade": asdict(upgrade)}
     order = replace(order, request=spec, request_key=idempotency.name, request_digest=idempotency.digest)

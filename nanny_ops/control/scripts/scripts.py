@@ -116,6 +116,19 @@ def for_families(tx: Tx, families: Collection[str]) -> Script:
     raise NoScriptForTarget(f"{reason or f'No shipped script supports {description}.'} Choose one with script_id.")
 
 
+def among(tx: Tx, script: Script, pinned: Collection[str] | None) -> Script:
+    """Return the newest shipped version of a script whose SHA-256 is pinned; the script itself if it is, or none is."""
+    if pinned is None or script.sha256 in pinned:
+        return script
+    return script_store.newest_shipped(tx, script.name, pinned) or script
+
+
+def replacement_of(script: Script) -> str:
+    """Return the SHA-256 of this release's version of a script that another release has shipped; else nothing."""
+    own = {name: checksum for _, name, _, checksum in shipped_scripts()}.get(script.name, "")
+    return own if script.shipped and own != script.sha256 else ""
+
+
 def to_response(script: Script) -> ScriptVersion:
     """Return a version as lists show it."""
     return ScriptVersion(

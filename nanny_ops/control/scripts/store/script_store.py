@@ -82,5 +82,12 @@ def preferred(tx: Tx, name: str, own: Collection[str]) -> Script | None:
     return found[name]
 
 
+def newest_shipped(tx: Tx, name: str, checksums: Collection[str]) -> Script | None:
+    """Find the newest shipped version of a name among those with these SHA-256."""
+    chosen = scripts.c.shipped.is_(True) & (scripts.c.name == name) & scripts.c.sha256.in_(checksums)
+    query = select(scripts).where(chosen).order_by(scripts.c.created_at.desc(), scripts.c.id).limit(1)
+    return _script(tx.connection.execute(query).first())
+
+
 def _script(row: Row[Any] | None) -> Script | None:
     return None if row is None else Script(**row._mapping)

@@ -1,6 +1,8 @@
 """An order that a fresh policy forbids is refused at once; where its word is old or missing the agent decides alone."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any
 
 import pytest
@@ -13,6 +15,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.agents.feature import REBOOT
 from nanny_ops.protocol.agents.policy import PolicyReport
@@ -75,6 +78,20 @@ async def test_a_policy_that_pins_an_earlier_shipped_script_is_told_what_to_add(
         order(database, now)
     await tell(database, now, scripts=["0" * 64, sha256])
     assert order(database, now) == "host"
+
+
+@pytest.mark.usefixtures("agent")
+async def test_a_node_gets_the_newest_shipped_version_that_its_policy_pins(database: Database, now: datetime) -> None:
+    present = database.read_now(lambda tx: scripts.for_families(tx, ["debian"]))
+    for number, name in enumerate(("apt", "apt", "dnf", "apt"), 1):
+        at = now - timedelta(days=9 - number)
+        earlier = replace(present, id=f"{name}-{number}", name=name, sha256=str(number) * 64, created_at=at)
+        database.write_now(partial(script_store.add, script=earlier))
+    request, chosen = PatchRequest(agent_id="agent-1", mode="apply"), []
+    for seconds, more in enumerate(([], [present.sha256])):
+        await tell(database, now + timedelta(seconds=seconds), scripts=["1" * 64, "2" * 64, "3" * 64, *more])
+        chosen.append(database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", now))[0])
+    assert [order.script_id for order in chosen] == ["apt-2", present.id]
 
 
 @pytest.mark.usefixtures("agent")

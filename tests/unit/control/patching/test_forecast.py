@@ -18,6 +18,8 @@ from nanny_ops.control.patching import forecast
 from nanny_ops.control.patching.forecast_protection import NOT_PATCHED, UNPROTECTED
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.control.scripts import scripts
+from nanny_ops.control.scripts.store import script_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED, BACKUP_FALLBACK
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
 from nanny_ops.protocol.pve.inventory import GuestUsage, InventoryReport, NodeUsage
@@ -202,6 +204,14 @@ def test_the_hash_follows_the_disks_and_not_the_token(node: ScheduledFleet) -> N
     assert digest() == approved
     node.report("web1", body=BOUND)
     assert digest() != approved
+
+
+def test_the_forecast_says_that_a_pinned_earlier_script_is_used(node: ScheduledFleet) -> None:
+    present = node.database.read_now(lambda tx: scripts.for_families(tx, ["debian"]))
+    node.database.write_now(lambda tx: script_store.add(tx, replace(present, id="apt-1", sha256="1" * 64)))
+    tell(node, scripts=["1" * 64])
+    warning = planned(node).warning
+    assert ("pins an earlier version of the script apt" in warning, present.sha256 in warning) == (True, True), warning
 
 
 def set_up(fleet: ScheduledFleet, *rows: dict[str, Any], **more: Any) -> None:

@@ -68,6 +68,23 @@ def test_a_policy_that_allows_patches_does_not_allow_it(fleet: TestClient, monke
     assert row(fleet)["obstacle"].endswith('does not allow upgrades. Add "release-upgrade" to operations in p.')
 
 
+@pytest.mark.parametrize(
+    ("policy", "for_hooks"),
+    [
+        (Policy(operations=frozenset({"release-upgrade"})), "orders of the kind patch"),
+        (Policy(operations=frozenset({"release-upgrade", "patch"}), scripts=frozenset({"0" * 64})), "the script hook"),
+    ],
+)
+def test_the_rules_for_patches_apply_only_to_its_hooks(
+    fleet: TestClient, monkeypatch: pytest.MonkeyPatch, policy: Policy, for_hooks: str
+) -> None:
+    monkeypatch.setattr("nanny_ops.control.http.agent_query.TIMEOUT", 0)
+    assert fleet.post("/api/agent-policy", json=vars(report(policy, "p"))).is_success
+    hook = fleet.post("/api/scripts", json={"name": "hook", "content": "#!/bin/sh\n"}).json()
+    assert f"does not allow {for_hooks}" in refusal(fleet, hooks=[{"stage": "pre", "script_id": hook["id"]}])
+    assert place(fleet).startswith("patch-")
+
+
 def test_an_agent_that_would_run_a_plain_patch_instead_may_not_begin_it(fleet: TestClient) -> None:
     order_id = place(fleet)
     change(fleet, lambda tx: agent_store.change(tx, "a1", features=["patch", "protection"]))
