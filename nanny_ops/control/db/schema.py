@@ -59,6 +59,8 @@ def upgrade(database: Database) -> str:
         return newest()
     from alembic import command
 
+    from nanny_ops.control.db import old_verdicts
+
     config = _config()
     with database.engine.begin() as connection:
         if not database.sqlite:
@@ -67,7 +69,10 @@ def upgrade(database: Database) -> str:
             connection.execute(text(f"SET LOCAL idle_in_transaction_session_timeout = '{LONG_IDLE}'"))
             connection.execute(text("SELECT pg_advisory_xact_lock(:key)"), {"key": MIGRATION_LOCK})
         config.attributes["connection"] = connection
+        before = _revision(connection)  # another control plane may have migrated while this one waited
         command.upgrade(config, "head")
+        if before and before < old_verdicts.SINCE:
+            old_verdicts.fill_in(connection)
     return newest()
 
 
@@ -79,9 +84,13 @@ def newest() -> str:
 def current(database: Database) -> str:
     """Return the revision the database is at, or an empty string for an empty database."""
     with database.engine.connect() as connection:
-        if not inspect(connection).has_table("alembic_version"):
-            return ""
-        return connection.execute(text("SELECT version_num FROM alembic_version")).scalar() or ""
+        return _revision(connection)
+
+
+def _revision(connection: Connection) -> str:
+    if not inspect(connection).has_table("alembic_version"):
+        return ""
+    return connection.execute(text("SELECT version_num FROM alembic_version")).scalar() or ""
 
 
 def is_known_revision(revision: str) -> bool:

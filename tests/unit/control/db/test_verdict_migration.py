@@ -23,6 +23,6 @@ def test_old_orders_and_targets_get_the_verdicts_of_new_ones(database: Database)
         config = schema._config()
         config.attributes["connection"] = connection
         command.downgrade(config, "0047")
-        command.upgrade(config, "head")
+    schema.upgrade(database)
     assert (fleet.targets(key), database.read_now(lambda tx: tx.connection.execute(query).all())) == before
     assert fleet.get(key).verdict_counts == {"degraded": 1, "failed": 1, "warning": 1, "success": 3}
