@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from nanny_ops.client.call import PAGE, Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
+from nanny_ops.client.response import decode_object
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import investigation as wire
@@ -48,5 +49,5 @@ class InvestigationCalls(Calls):
         With ``careful``, the patch of a guest gets the careful defaults; otherwise it has no snapshot.
         """
         path = f"{PATH}/{segment(investigation_id)}/actions/{number}/approve"
-        path += "?careful=true" if careful else ""
-        return self._record(wire.ProposedAction, self._object("POST", path))
+        answer = self._send("POST", path, query={"careful": "true"} if careful else None, repeatable=True)
+        return self._record(wire.ProposedAction, decode_object(answer))

@@ -98,6 +98,8 @@ class PatchOptions:
     backup_max_age_hours: Annotated[int, Ge(0), Le(8760)] = 24
     #: Storage for a new backup; if empty, none is created and a recent one must exist.
     backup_storage: Annotated[str, MaxLen(128)] = ""
+    #: Never remove a backup that the order makes; it is then an ordinary one, which the storage's retention counts.
+    keep_backups: bool = False
     rollback: Rollback = "auto"
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses
     #: the settings of the control plane.

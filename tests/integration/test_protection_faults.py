@@ -19,7 +19,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import ProxmoxAccess, PruneJob
 from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.launch import job_store
-from nanny_ops.machine.procedure import access, protection, protection_check, rollback
+from nanny_ops.machine.procedure import access, protection, protection_check, rollback, snapshot_record
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -319,3 +319,22 @@ def test_a_guest_is_not_stopped_for_a_rollback_that_a_snapshot_of_sanoid_prevent
         protection.release(job, needless=True)
         lab.cluster.update(SNAP, rootfs=disk)
         del lab.cluster.storages["tank"]
+
+
+def test_a_backup_that_is_to_be_kept_bears_no_mark_by_which_a_job_would_remove_it(
+    tmp_path: Path, lab: Lab, api: Client
+) -> None:
+    kept = lab.cluster.storages["kept"] = Storage("kept", options={"max-protected-backups": "0"})
+    job = context(
+        tmp_path,
+        api,
+        SNAP,
+        Plan(protect="require-backup", backup_storage="kept", backup_max_age_hours=0, keep_backups=True),
+    )
+    try:
+        assert "was created" in protection.protect(job)
+        (made,) = kept.volumes["pve1"]
+        records = snapshot_record.Records(job.directory.parent, snapshot_record.BACKUPS)
+        assert (made.protected, maker_of(made.notes), records.of(SNAP)) == (False, "", [])
+    finally:
+        del lab.cluster.storages["kept"]

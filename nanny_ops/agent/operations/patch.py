@@ -238,6 +238,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         protect="none" if dry else record.protect,
         backup_max_age_hours=record.backup_max_age_hours,
         backup_storage=record.backup_storage,
+        keep_backups=record.keep_backups,
         rollback=record.rollback,
         start_stopped=record.start_stopped,
         bake_seconds=0 if dry else record.bake_seconds,

@@ -151,7 +151,8 @@ class Forecast:
         if script_id := self._draft(machine)[0]:
             script = scripts.named(self._tx, script_id, [self._team_id])
             if newer := scripts.replacement_of(script):
-                yield f"Its node pins an earlier version of the script {script.name}, so it gets that. {how_to_allow(newer)}"
+                pinned = f"Its node pins an earlier version of the script {script.name}, so it gets that."
+                yield f"{pinned} {how_to_allow(newer)}"
 
     def _of_updates(self, machine: Candidate, agent: Agent) -> Iterator[str]:
         terms = self._work.terms

@@ -18,6 +18,8 @@ from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import parse_reported
 from nanny_ops.protocol.verdict import PASSED
 
+KEPT = "Its order keeps backups; remove it in Proxmox VE."
+
 
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
     """Record the snapshots and backups that an order created and removed; idempotent."""
@@ -63,6 +65,8 @@ def _keep(
         seen_at=known.seen_at if known else None,
         expires_at=_expiry(order, made_at) if state == "kept" else None,
     )
+    if kind == "backup" and order.request_as(PatchOptions).keep_backups:
+        row = replace(row, expires_at=None, reason=KEPT)
     if known is not None and known.state not in EXISTING_STATES:  # its state is already known
         row = replace(row, state=known.state, state_at=known.state_at, reason=known.reason, removed_by=known.removed_by)
     snapshot_store.put(tx, row, known=known is not None)

@@ -38,6 +38,6 @@ def _expire_earlier(tx: Tx, terms: RolloutTerms, target: Target, patch: StoredOr
     expires_at = patch.created_at + timedelta(hours=SNAPSHOT_HOURS if hours is None else hours)
     for row in kept:
         is_earlier = row.operation_id != patch.id and row.created_at < patch.created_at
-        is_refused = row.kind == "backup" and bool(row.reason)  # its node has not recognised it as ours
-        if row.expires_at is None and is_earlier and not is_refused:
+        stays = row.kind == "backup" and bool(row.reason)  # its order keeps it, or its node has refused to remove it
+        if row.expires_at is None and is_earlier and not stays:
             snapshot_store.put(tx, replace(row, expires_at=expires_at), known=True)

@@ -57,6 +57,7 @@ LATER_POLICY = {
     "update_images": False,
     "accept_outside_data": [],
     "rehearse": False,
+    "keep_backups": False,
     "cves": [],
 }
 

@@ -48,6 +48,8 @@ class Plan:
     backup_max_age_hours: int = 24
     #: Storage for a backup on demand; empty means that none is made.
     backup_storage: str = ""
+    #: Leave that backup unmarked and unprotected, so that no job takes it for one to remove.
+    keep_backups: bool = False
     rollback: Rollback = "auto"
     #: Start a stopped guest for the job, and stop it again after it.
     start_stopped: bool = False

@@ -193,7 +193,8 @@ def _written(job: Job) -> bytes:
     del order["script"]
     for hook in (order["plan"] or {}).get("hooks", []):
         del hook["script"]
-    for name, default in (("verifies", ""), ("reboot", "never"), ("release_upgrade", None), ("rehearse", False)):
+    added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
+    for name, default in added.items():
         if job.plan is not None and order["plan"][name] == default:
             del order["plan"][name]
     if job.output == "packages":

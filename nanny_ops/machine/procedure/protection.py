@@ -195,13 +195,15 @@ def _use_recent_backup(context: JobContext, pve: PveGuest, *, why_not: str = "")
 def _create_backup(context: JobContext, pve: PveGuest) -> str:
     """Create a backup on the storage of the plan. Raises StepFailed, ProxmoxError."""
     protection_check.before_backup(context, pve)
-    _make_room(context, pve)
+    is_temporary = not context.plan.keep_backups
+    if is_temporary:
+        _make_room(context, pve)
     context.journal.note(protecting=True)
     created = backup.dump(
         pve.api,
         pve.find(),
         context.plan.backup_storage,
-        note=backup_note(context.job.job_id),
+        note=backup_note(context.job.job_id) if is_temporary else "",
         may_freeze=True,
         pace=context.pace,
         watch=context.check_cancelled,
@@ -214,10 +216,10 @@ def _create_backup(context: JobContext, pve: PveGuest) -> str:
         message = f"vzdump succeeded, but storage {context.plan.backup_storage} lists no new backup."
         raise ProxmoxError(message, upid=Upid.parse(created.upid))
     name, made = backup_name(str(newest["volid"])), float(newest["ctime"])
-    # vzdump only warns if it cannot write the note.
-    Records(context.directory.parent, BACKUPS).add(
-        Record(vmid=pve.vmid, name=name, job_id=context.job.job_id, made=made)
-    )
+    if is_temporary:  # vzdump only warns if it cannot write the note
+        Records(context.directory.parent, BACKUPS).add(
+            Record(vmid=pve.vmid, name=name, job_id=context.job.job_id, made=made)
+        )
     gap = _note_backup(context, pve, newest, Protection(ours=True, upid=created.upid))
     remark = (
         " The guest was suspended meanwhile, because its storage does not support snapshots." if created.frozen else ""

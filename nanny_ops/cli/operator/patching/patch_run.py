@@ -40,7 +40,7 @@ EVERY_KIND = {"kinds": ["host", "lxc", "qemu"]}
 #: Options whose names and values are those of the order.
 PASSED_THROUGH = (
     "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
-    "backup_storage", "rollback", "snapshot_keep", "start_stopped", "restart_services", "rehearse",
+    "backup_storage", "rollback", "snapshot_keep", "start_stopped", "restart_services", "rehearse", "keep_backups",
 )  # fmt: skip
 
 
@@ -156,6 +156,10 @@ class RawOptions:
     ] = "none"
     backup_max_age: Annotated[int, duration("Maximum age of a backup.", unit="h", rich_help_panel=SAFETY_PANEL)] = 24
     backup_storage: Annotated[str, typer.Option(help="Storage for a new backup.", rich_help_panel=SAFETY_PANEL)] = ""
+    keep_backups: Annotated[
+        bool,
+        typer.Option("--keep-backups", help="Never remove the backups that it makes.", rich_help_panel=SAFETY_PANEL),
+    ] = False
     snapshot_keep: Annotated[
         int | None, typer.Option(min=0, max=100, help="Snapshots of nanny-ops to keep.", rich_help_panel=SAFETY_PANEL)
     ] = None

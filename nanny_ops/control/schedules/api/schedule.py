@@ -3,7 +3,7 @@
 import base64
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass, fields, replace
+from dataclasses import asdict, dataclass, fields, replace
 from datetime import datetime
 from typing import Annotated, Any, ClassVar, NamedTuple
 
@@ -72,6 +72,7 @@ FEED: dict[int | str, dict[str, Any]] = {
 NO_REPORT = "No morning report is sent, because no notification has the rule report; an admin can add one."
 #: Clients of earlier releases send back a schedule without these.
 NEWER_TERMS = frozenset({"halt_on", "after_failure", "recheck_minutes"})
+NEWER_OPTIONS = frozenset({"keep_backups"})
 Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
 Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]
 
@@ -124,9 +125,10 @@ Definition = Annotated[ScheduleDefinition, Body(openapi_examples=EXAMPLES)]
 
 
 async def _unsent(request: Request) -> Collection[str]:
-    """Return the newer terms that the body lacks; one that is no JSON object is refused by its own validation."""
-    with suppress(ValueError, TypeError, RecursionError):
-        return NEWER_TERMS.difference(await request.json())
+    """Return the newer terms and options that the body lacks; a malformed one is refused by its own validation."""
+    with suppress(ValueError, TypeError, AttributeError, RecursionError):
+        sent = await request.json()
+        return NEWER_TERMS.difference(sent) | NEWER_OPTIONS.difference(sent.get("policy", ()))
     return ()
 
 
@@ -212,13 +214,12 @@ async def replace_schedule(
 ) -> Schedule:
     """Replace the definition of a schedule; work that has started keeps the old one. Needs operator.
 
-    Unless ``careful`` is true, `halt_on`, `after_failure` and `recheck_minutes` keep their values if left out.
+    `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure` and `recheck_minutes`, unless
+    ``careful`` is true and gives the schedule other careful defaults that it lacked.
     """
-    if not body.careful and unsent:
+    if unsent:
         stored = await control.database.read(lambda tx: schedule_service.visible(tx, person, schedule_id))
-        old = schedule_terms.restore(stored)
-        if (old.offline, old.maintenance is None) == (body.offline, body.maintenance is None):
-            body = replace(body, **{name: getattr(old, name) for name in unsent})
+        body = _with_stored(body, schedule_terms.restore(stored), unsent)
     request, night, shown, checked = await _check(control, person, schedule_id, body, dry=dry)
     if dry:
         return shown
@@ -281,6 +282,23 @@ async def run_schedule(
     """Open a window now; ``last_run`` names the work that it started. Needs the role operator."""
     request = body or ScheduleRunRequest()
     return await _write(control, lambda tx, now: schedule_service.run_now(tx, person, schedule_id, request, now))
+
+
+def _with_stored(body: ScheduleDefinition, old: ScheduleRequest, unsent: Collection[str]) -> ScheduleDefinition:
+    """Return a definition with the stored values of what an earlier release could not send."""
+    options_kept = {name: getattr(old.policy, name) for name in NEWER_OPTIONS.intersection(unsent)}
+    body = replace(body, policy=replace(body.policy, **options_kept))
+    is_same_work = (old.offline, old.maintenance is None) == (body.offline, body.maintenance is None)
+    if not is_same_work or (body.careful and _becomes_careful(old, body)):
+        return body
+    return replace(body, **{name: getattr(old, name) for name in NEWER_TERMS.intersection(unsent)})
+
+
+def _becomes_careful(old: ScheduleRequest, new: ScheduleRequest) -> bool:
+    """Return whether a schedule gains careful defaults beside the newer terms; one that is sent again gains none."""
+    if old.policy.mode != "apply":
+        return new.policy.mode == "apply"
+    return bool(careful.missing(asdict(old)).keys() - careful.missing(asdict(new)).keys() - NEWER_TERMS)
 
 
 async def _check(control: State, person: Person, key: str, body: ScheduleDefinition, *, dry: bool) -> Checked:

@@ -45,6 +45,7 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
         "backup_storage": text(sent, "backup_storage", base.policy.backup_storage),
         "security_only": "security_only" in sent,
         "rehearse": "rehearse" in sent,
+        "keep_backups": "keep_backups" in sent,
         "exclude": _words(sent, "packages", base.policy.exclude),
         "probes": _probes(sent, base) if "probes.0" in sent else old["policy"]["probes"],
     }

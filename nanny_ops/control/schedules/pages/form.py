@@ -139,7 +139,10 @@ def _is_usual(old: Schedule | None, preview: Schedule | None, base: ScheduleRequ
     if old is not None or preview is None:
         return old is None
     names = ("mode", "protect", "backup_storage", "probes", "security_only", "exclude", "restart_services", "rehearse")
-    same = all(getattr(preview.policy, name) == getattr(base.policy, name) for name in (*names, "update_images"))
+    same = all(
+        getattr(preview.policy, name) == getattr(base.policy, name)
+        for name in (*names, "update_images", "keep_backups")
+    )
     terms = ("rings", "reboot", "approvers", "versions", "if_gone", "if_untested", "min_age_hours", "after_failure")
     return same and all(
         getattr(preview, name) == getattr(base, name) for name in (*terms, "halt_on", "recheck_minutes")

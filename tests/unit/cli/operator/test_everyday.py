@@ -123,7 +123,7 @@ def test_the_question_about_last_night_gets_the_report(fleet: TestClient) -> Non
 
 def test_the_report_after_a_single_patch_is_that_of_the_patch() -> None:
     run("patch shop wiki --yes")
-    run("patch log --yes")
+    assert run("patch 112 --yes").exit_code == 0
     newest = run("report")
     assert (newest.stdout.startswith("log: "), "--last-run shows" in newest.stderr) == (True, True), newest.output
     assert run("report --last-run").stdout.startswith("shop, wiki: 2 patched")

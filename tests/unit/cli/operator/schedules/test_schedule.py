@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from fastapi.testclient import TestClient
-from sqlalchemy import update
+from sqlalchemy import select, update
 from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator.patching import order
@@ -17,6 +17,7 @@ from nanny_ops.cli.operator.schedules.schedule_option import name_and_time
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, storage_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED, WATCH
 from tests.support.console_site import Reporter
@@ -93,6 +94,33 @@ def test_a_client_that_does_not_know_the_newer_terms_does_not_reset_them(run: Ru
     new = fleet.put("/api/schedules/weekly", json=sent).json()
     terms = ("reboot", "after_failure", "halt_on", "recheck_minutes")
     assert [new[name] for name in terms] == ["never", "continue", "verdict", 60]
+
+
+def test_a_careful_schedule_of_an_earlier_release_is_not_changed_by_sending_it_again(
+    run: Run, fleet: TestClient
+) -> None:
+    sent, terms = (
+        {"name": "weekly", "time": "sat 02:00", "careful": True},
+        ("halt_on", "after_failure", "recheck_minutes"),
+    )
+    fleet.post("/api/schedules", json=sent).raise_for_status()
+    with fleet.app.state.control.database.engine.begin() as connection:
+        request = connection.execute(select(schedules.c.request)).scalar_one()
+        connection.execute(update(schedules).values(request={key: request[key] for key in request.keys() - set(terms)}))
+    again = fleet.put("/api/schedules/weekly", json=sent).json()
+    assert [again[name] for name in terms] == ["outcome", "wait", 0]
+
+    run("add plain sun 02:00 --all --apply --no-careful")
+    turned = fleet.put("/api/schedules/plain", json=sent | {"name": "plain", "time": "sun 02:00"}).json()
+    assert [turned[name] for name in terms] == ["verdict", "continue", 15]
+
+
+def test_a_schedule_keeps_its_backups_until_somebody_chooses_otherwise(run: Run, fleet: TestClient) -> None:
+    run("add weekly sat 02:00 --keep-backups")
+    sent = {"name": "weekly", "time": "sat 02:00", "careful": True, "policy": {"security_only": True}}
+    assert fleet.put("/api/schedules/weekly", json=sent).json()["policy"]["keep_backups"] is True
+    assert run("change weekly --unset keep-backups").exit_code == 0
+    assert stored(fleet, "weekly")["policy"]["keep_backups"] is False
 
 
 def test_options_win_and_a_window_keeps_the_old_defaults(run: Run, fleet: TestClient) -> None:

@@ -2,6 +2,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
+from msgspec import convert
 from sqlalchemy import event
 
 from nanny_ops.control.db.tables.core import packages
@@ -9,6 +10,7 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, Forbidden
+from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.window import WindowRequest
 from tests.unit.control.assistant.site import TEAM, Site
 
@@ -66,9 +68,9 @@ async def test_the_tool_keeps_its_defaults_and_a_conversation_gets_the_careful_o
     plain, careful = (
         site.call("patch_targets", targets=["web1"], **more).actions[-1] for more in ({}, {"careful": True})
     )
-    policy = plain.arguments["request"]["policy"]
-    names = ("protect", "probes", "restart_services", "backup_storage")
-    assert [policy[name] for name in names] == ["prefer-snapshot", [], False, ""]
+    assert convert(plain.arguments["request"]["policy"], PatchTerms) == PatchTerms(
+        mode="apply", protect="prefer-snapshot"
+    )
     policy = careful.arguments["request"]["policy"]
     assert (policy["restart_services"], policy["backup_storage"]) == (True, "@auto")
     assert asked.arguments["request"]["policy"] == policy

@@ -57,6 +57,12 @@ options:
   backup_storage:
     description: Storage for a new backup if none is recent enough, or if a preferred snapshot is not possible.
     type: str
+  keep_backups:
+    description:
+      - Never remove a backup that the patch makes; otherwise it expires like a snapshot.
+      - If this is left out, a stored schedule keeps its value.
+    type: bool
+    version_added: 0.4.0
   rollback:
     description: Whether to roll a guest back to its snapshot if it is unhealthy afterwards.
     type: str

@@ -33,6 +33,7 @@ ORDER = (
     "protect",
     "backup_max_age_hours",
     "backup_storage",
+    "keep_backups",
     "rollback",
     "snapshot_keep",
     "snapshot_max_age_hours",

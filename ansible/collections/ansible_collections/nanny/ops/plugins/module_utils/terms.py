@@ -50,6 +50,7 @@ TERMS = {
     "protect": {"type": "str", "choices": ["none", "prefer-snapshot", "require-snapshot", "require-backup"]},
     "backup_max_age_hours": {"type": "int"},
     "backup_storage": {"type": "str"},
+    "keep_backups": {"type": "bool"},
     "rollback": {"type": "str", "choices": ["auto", "never"]},
     "snapshot_keep": {"type": "int"},
     "snapshot_max_age_hours": {"type": "int"},
