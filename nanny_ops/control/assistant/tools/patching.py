@@ -144,7 +144,8 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
         given["protect"] = "require-snapshot"
     if targets[0].vmid:
         given = careful.policy(given) if args.careful else {"protect": "prefer-snapshot"} | given
-    policy = convert(given, PatchTerms)
+    # msgspec leaves plain defaults to the class, and the action would then show the policy without them.
+    policy = replace(convert(given, PatchTerms))
     return RolloutRequest(
         policy=policy,
         reboot="never"

@@ -1,8 +1,7 @@
-from dataclasses import replace
+from dataclasses import asdict, replace
 from datetime import timedelta
 
 import pytest
-from msgspec import convert
 from sqlalchemy import event
 
 from nanny_ops.control.db.tables.core import packages
@@ -68,9 +67,7 @@ async def test_the_tool_keeps_its_defaults_and_a_conversation_gets_the_careful_o
     plain, careful = (
         site.call("patch_targets", targets=["web1"], **more).actions[-1] for more in ({}, {"careful": True})
     )
-    assert convert(plain.arguments["request"]["policy"], PatchTerms) == PatchTerms(
-        mode="apply", protect="prefer-snapshot"
-    )
+    assert plain.arguments["request"]["policy"] == asdict(PatchTerms(mode="apply", protect="prefer-snapshot"))
     policy = careful.arguments["request"]["policy"]
     assert (policy["restart_services"], policy["backup_storage"]) == (True, "@auto")
     assert asked.arguments["request"]["policy"] == policy
