@@ -40,6 +40,8 @@ from tests.unit.control.batch_site import PERSON, TEAM, guest
 _ORDERS = core_tables.operations
 _OPEN = select(_ORDERS).where(_ORDERS.c.status.in_(OPEN), _ORDERS.c.agent_id.is_not(None))
 HEARTBEAT = timedelta(seconds=30)
+#: Whether an update is a security fix; that of Docker comes from a repository that does not say.
+RATINGS = {"openssl": True, "docker-ce": None}
 
 
 @dataclass
@@ -285,7 +287,7 @@ def _patch_result(job: Job) -> ResultMetadata:
         claim="c",
         duration=(job.end - job.start) // timedelta(milliseconds=1),
         package_list=[
-            PackageChange(name=name, old_version="1.0", version=version, security=name == "openssl")
+            PackageChange(name=name, old_version="1.0", version=version, security=RATINGS.get(name, False))
             for name, version in machine.packages.items()
         ],
         report=PatchReport(

@@ -269,9 +269,10 @@ def _has_left(view: FleetView, target: Target) -> bool:
 def _target_row(view: FleetView, target: Target, packages: Sequence[Package], args: UpdateCheck) -> dict[str, Any]:
     looked_at = view.upkeep[target].kept.looked_at if target in view.upkeep else None
     names = [f"{item.name} {item.installed} -> {item.candidate}" if args.packages else item.name for item in packages]
+    fixes, is_unrated = sum(bool(item.security) for item in packages), any(item.security is None for item in packages)
     return {
         "updates": len(packages),
-        "security": sum(bool(package.security) for package in packages),
+        "security": None if is_unrated and not fixes else fixes,
         "packages": join_first(names, 3),
         "dry_run": minute(looked_at),
         **({"left": view.upkeep[target].left} if packages and _has_left(view, target) else {}),

@@ -61,6 +61,17 @@ def test_digest_lists_items_needing_attention_before_completed_work(site: Site, 
     assert report["short"].endswith("Next run: Sun 1 Feb, 04:00 CET")
 
 
+def test_an_update_of_a_third_party_hides_no_pending_security_fix(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.machines["web2"].packages = {"docker-ce": "29", "openssl": "3.0.2"}
+    night.start(policy={"mode": "dry-run"})
+    night.run(600)
+    night.machines["web2"].outcome = "rolled_back"
+    night.add(rings=TOLERANT)
+    report = watch(site, night, 1.5 * HOUR)[-1]
+    assert "on pve1): security updates\n  2 updates, with at least 1 security fix." in report["body"]
+
+
 def test_digest_is_sent_once_when_the_work_is_done(site: Site, night: ScheduledFleet) -> None:
     site.add(rules=["digest"])
     night.add()

@@ -26,6 +26,7 @@ def test_an_unmarked_update_may_be_a_security_update(site: Site) -> None:
     assert "db1" not in site.call("security_updates").unknown
     site.change(packages, "postgresql-15", security=None)
     assert "db1" in site.call("security_updates").unknown
+    assert {row["name"]: row["security"] for row in site.call("pending_updates").rows}["db1"] is None
 
 
 def test_stale_dry_run_still_reports_updates_but_not_up_to_date(known: Site) -> None:
