@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from packaging.utils import canonicalize_name
 
-from tests.support import durations
+from tests.support import durations, event_source
 from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import REAL
 from tests.support.tree import ROOT
@@ -99,7 +99,7 @@ def _libraries_of(files: set[Path]) -> dict[str, Path]:
 def test_the_quick_lock_has_every_library_that_the_quick_tests_import() -> None:
     """CI has all libraries, so it would not notice that a new user lacks one."""
     files = {file for folder in durations.UNITS for file in (ROOT / folder).rglob("*.py")}
-    files |= {ROOT / "tests/conftest.py", ROOT / "tests/e2e/conftest.py"}
+    files |= {ROOT / "tests/conftest.py", ROOT / "tests/e2e/conftest.py", event_source.SOURCE}
     files |= {ROOT / durations.file_of(test) for test in REAL}
     locked = {canonicalize_name(line.partition("==")[0]) for line in _locked("quick")}
     owners = importlib.metadata.packages_distributions()

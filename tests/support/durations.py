@@ -5,7 +5,6 @@ what is slow. No test asserts a figure of it.
 """
 
 import re
-import shutil
 import sys
 from collections import defaultdict
 from collections.abc import Iterable
@@ -80,7 +79,7 @@ def write(durations: Durations, table: Path = TABLE) -> None:
     """Write the table, sorted by names."""
     lines = [HEADER]
     for kind, rows in durations.by_kind().items():
-        lines += [f"{kind}\t{name}\t{rows[name].wall:.1f}\t{rows[name].cpu:.1f}" for name in sorted(rows)]
+        lines += [f"{kind}\t{name}\t{rows[name].wall:.1f}\t{rows[name].cpu:.2f}" for name in sorted(rows)]
     table.write_text("\n".join(lines) + "\n")
 
 
@@ -129,14 +128,13 @@ def updated(old: Durations, measured: Durations, root: Path = ROOT) -> Durations
 
 
 def main() -> int:
-    """Move the measurements into the table."""
+    """Write the measurements into the table."""
     measured = read_measured(MEASURED)
     if measured == Durations():
         print("./run durations: nothing has been measured; run .ci/run or ./run test due first.", file=sys.stderr)
         return 2
     new = updated(read(), measured)
     write(new)
-    shutil.rmtree(MEASURED)
     print(f"Wrote {TABLE.relative_to(ROOT)}, with {len(new.functions)} slow functions and {len(new.files)} long files.")
     if quick := [seconds.cpu for name, seconds in measured.functions.items() if name not in new.functions]:
         print(f"The {len(quick)} quick functions took {sum(quick):.0f} s of CPU.")
