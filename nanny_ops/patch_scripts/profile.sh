@@ -55,9 +55,10 @@ function end_unit(    name, enabled, job, state) {
 function rank(pid) {
     return pid == 1 || unit[pid] != "" ? pid : pid + 10000000
 }
-# Jobs, guests and the private sockets of logins do not last.
+# Jobs, guests, the helpers that Samba starts on demand, and the private sockets of logins do not last.
 function lasts(inode, local,    pid) {
     pid = holder[inode] ""
+    if (program[pid] ~ /^(samba-dcerpcd|rpcd_)/) return 0
     return !(unit[pid] in passing) && !(pid in of_guest) && !(local && (pid in of_session) && !(1 in of_session))
 }
 BEGIN {

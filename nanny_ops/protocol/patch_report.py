@@ -121,12 +121,14 @@ class ProbeResult:
 class ServiceChange:
     """A difference between what a target served before a patch and what it serves after it."""
 
-    #: service, timer, port, socket, cluster or page; after a release upgrade also address, route or forwarding.
+    #: service, timer, port, socket, cluster, page, answer (in a protocol) or check (of the admin); after a release
+    #: upgrade also address, route or forwarding.
     kind: Word
     #: Such as ``nginx.service`` or ``tcp/443``.
     name: Name
     #: gone, failed, crashing, loopback, disabled (at boot), cannot_start (again), replaced (by another version),
-    #: changed, new, or unknown (still starting, or too many to compare).
+    #: stopped (by a signal), unaccepted (its connections), deserted (by its clients), changed, new, or unknown (still
+    #: starting, not checked, or too many to compare).
     how: Word = ""
     #: Whether the target no longer serves something that it did, or will not after its next start.
     lost: bool = False
@@ -149,6 +151,14 @@ class Watch:
     seconds: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     #: Jobs that were still in progress at its end, and that the reboot after the patch would cut off.
     jobs: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    #: The services that were asked before and after, such as ``redis-server.service (Redis)``, and the admin's checks;
+    #: then the services that were only seen running. Both are empty from an agent before 0.4.0.
+    asked: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    only_running: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
+
+    def facts(self) -> dict[str, str]:
+        """Return what it has proven, for a list of fields."""
+        return {"asked": ", ".join(self.asked), "only seen running": ", ".join(self.only_running)}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -157,7 +167,7 @@ class SavedEvidence:
 
     #: Such as ``nginx.service``.
     subject: Name
-    #: log, status, config_test or page.
+    #: log, status, config_test, page or answer.
     kind: Word = ""
     text: Annotated[str, MaxLen(8192)] = ""
     #: The line of ``text`` that most likely shows the cause; empty if none does.

@@ -26,7 +26,7 @@ from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.machine.rehearsal.node import Node
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.supervisor import Supervisor
-from nanny_ops.machine.targets.target import Call, RunState
+from nanny_ops.machine.targets.target import MAX_ARGUMENTS, Call, RunState
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL, FOR_CLONES, FOR_JOBS, FOR_SOURCES, WORKER
 from tests.fakes.guest_node import GuestNode
 from tests.fakes.simulated_pve import Direct, SimulatedPve
@@ -234,6 +234,7 @@ class _Journal(Journal):
 class _Container:
     """A container's inside; ``sync.service`` runs only with a network."""
 
+    max_arguments = MAX_ARGUMENTS
     node: RehearsalNode
     vmid: int
 

@@ -136,6 +136,8 @@ def _report_fields(report: PatchReport | None) -> dict[str, Any]:
     elif report.reboot_required is None and not report.services:  # it has not looked
         del fields["services"]
     fields["left"] = len(report.left)
+    if report.watch is not None and (report.watch.asked or report.watch.only_running):
+        fields["asked"], fields["only_running"] = report.watch.asked[:MAX_ITEMS], report.watch.only_running[:MAX_ITEMS]
     if report.unreadable is not None:
         fields["unreadable"] = report.unreadable[:MAX_TEXT]
     return fields if report.system is None else {**fields, "system": asdict(report.system)}

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 import nanny_ops
 from nanny_ops.errors import (
@@ -36,6 +36,7 @@ from nanny_ops.machine.targets import container_scripts
 from nanny_ops.machine.targets.target import (
     COMMAND_MARGIN,
     MARGIN,
+    MAX_ARGUMENTS_OF_VM,
     SCRIPT_ENVIRONMENT,
     STANDARD_PATH,
     Call,
@@ -109,6 +110,7 @@ def connect_api(jobs_dir: Path, connect: Callable[[ProxmoxAccess], ApiClient]) -
 class Qemu:
     """A VM of this cluster; ``jobs_dir`` locates the API settings for the client process."""
 
+    max_arguments: ClassVar[int] = MAX_ARGUMENTS_OF_VM
     vmid: int
     inside: VmExec
     jobs_dir: Path

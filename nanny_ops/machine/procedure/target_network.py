@@ -2,6 +2,7 @@
 
 import os
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import nanny_ops
@@ -22,19 +23,39 @@ def check(context: JobContext, checks: list[NetworkCheck]) -> list[Checked]:
     """
     if context.job.vmid is None or not checks:
         return [one() for one in checks]
-    if pid := int(context.pve.status().get("pid") or 0) if context.pve else 0:
-        return run_in_network(pid, checks)
-    raise MachineError("The container's network cannot be entered: Proxmox VE does not report its process ID.")
+    return run_in_network(_pid(context), checks)
 
 
 def run_in_network(pid: int, checks: list[NetworkCheck]) -> list[Checked]:
     """Run checks in the network namespace of a process. Raises MachineError."""
-    words = ["nsenter", f"--net=/proc/{pid}/ns/net", "--", sys.executable, "-P", "-m", network_probe.__name__]
-    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": str(Path(nanny_ops.__file__).parents[1])}
-    seconds = sum(check.seconds for check in checks) + MARGIN
-    result = run(words, stdin=network_probe.encode(checks), timeout=seconds, env=environment, cwd=os.sep, cap=1 << 20)
-    results = network_probe.decode(result.stdout, len(checks))
+    seconds = sum(check.seconds for check in checks)
+    output = _python(pid, ["-P", "-m", network_probe.__name__], seconds, network_probe.encode(checks))
+    results = network_probe.decode(output, len(checks))
     if results is None:
-        why = result.stderr.decode("utf-8", "replace").strip()[-200:]
-        raise MachineError(f"The check in the container's network returned no result. {why}".strip())
+        raise MachineError("The check in the container's network returned no result.")
     return results
+
+
+def run_python(context: JobContext, arguments: Sequence[str], seconds: int) -> bytes:
+    """Run this node's Python in the network of the node or container, and return its output.
+
+    Raises MachineError, StepFailed.
+    """
+    return _python(None if context.job.vmid is None else _pid(context), arguments, seconds)
+
+
+def _pid(context: JobContext) -> int:
+    if pid := int(context.pve.status().get("pid") or 0) if context.pve else 0:
+        return pid
+    raise MachineError("The container's network cannot be entered: Proxmox VE does not report its process ID.")
+
+
+def _python(pid: int | None, arguments: Sequence[str], seconds: int, stdin: bytes = b"") -> bytes:
+    entry = [] if pid is None else ["nsenter", f"--net=/proc/{pid}/ns/net", "--"]
+    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": str(Path(nanny_ops.__file__).parents[1])}
+    words = [*entry, sys.executable, *arguments]
+    result = run(words, stdin=stdin, timeout=seconds + MARGIN, env=environment, cwd=os.sep, cap=1 << 20)
+    if result.exit_code != 0:
+        why = result.stderr.decode("utf-8", "replace").strip()[-200:] or "It took too long."
+        raise MachineError(f"The check in the target's network has failed. {why}")
+    return result.stdout

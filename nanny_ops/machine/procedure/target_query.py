@@ -44,8 +44,6 @@ done
 MAX_OUTPUT = 4096
 #: Extra seconds for each program, to end it after its time limit.
 MARGIN = 6
-#: Maximum size of the arguments of a call in bytes: the QEMU guest agent API accepts 64 KiB after encoding.
-MAX_ARGUMENTS = 19_000
 #: Maximum size of the outputs of a call in bytes; see :data:`nanny_ops.machine.targets.target.COMMAND_CAP`.
 MAX_RESULTS = 448 * 1024
 #: Exit code of ``timeout`` when the time limit was reached.
@@ -75,17 +73,17 @@ class QueryResult:
 def run_queries(target: Target, queries: Sequence[Query], mark: Callable[[], str] | None = None) -> list[QueryResult]:
     """Run all queries and return their results in the same order."""
     results: list[QueryResult] = []
-    for some in _batches(queries):
+    for some in _batches(queries, target.max_arguments):
         results += _run_batch(target, some, mark() if mark else f"nanny-{os.urandom(8).hex()}")
     return results
 
 
-def _batches(queries: Sequence[Query]) -> Iterator[Sequence[Query]]:
+def _batches(queries: Sequence[Query], max_arguments: int) -> Iterator[Sequence[Query]]:
     """Divide queries into calls of limited size."""
     some, words, answers = list[Query](), 0, 0
     for query in queries:
         length = sum(len(argument.encode()) + 1 for argument in query.argv)
-        if some and (words + length > MAX_ARGUMENTS or answers + query.max_output > MAX_RESULTS):
+        if some and (words + length > max_arguments or answers + query.max_output > MAX_RESULTS):
             yield some
             some, words, answers = [], 0, 0
         some.append(query)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from pathlib import Path
-from typing import Protocol
+from typing import ClassVar, Protocol
 
 from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.run import ProcessResult, run
@@ -26,6 +26,8 @@ MARGIN = 30.0
 COMMAND_MARGIN = 10.0
 #: Bytes of each stream of a short command that are kept.
 COMMAND_CAP = 512 * 1024
+#: Bytes of arguments for a command; the API of the QEMU guest agent accepts only 64 KiB after encoding.
+MAX_ARGUMENTS, MAX_ARGUMENTS_OF_VM = 60_000, 19_000
 #: Where programs are looked for, in a container always and on the host after the agent's own PATH.
 STANDARD_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: C.UTF-8 and not C: scripts in Python or Perl may print names that are not ASCII, and messages stay English.
@@ -87,6 +89,9 @@ class Call:
 class Target(Protocol):
     """A place where a script can be run."""
 
+    #: Bytes of arguments that :meth:`command` can take.
+    max_arguments: ClassVar[int]
+
     def stage(self, call: Call, /) -> Problem | None:
         """Copy the script to the target and check that it can run, without executing it."""
 
@@ -128,6 +133,7 @@ class Target(Protocol):
 class Host:
     """This host."""
 
+    max_arguments: ClassVar[int] = MAX_ARGUMENTS
     path: str = os.defpath
 
     def stage(self, call: Call) -> Problem | None:
@@ -184,6 +190,7 @@ class Host:
 class Lxc:
     """A container of this Proxmox VE node."""
 
+    max_arguments: ClassVar[int] = MAX_ARGUMENTS
     vmid: int
     environ: Mapping[str, str]
     run: Run = run

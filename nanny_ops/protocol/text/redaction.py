@@ -42,6 +42,11 @@ def masked(text: bytes) -> bytes:
     return text
 
 
+def masked_text(text: str) -> str:
+    """Return :func:`masked` of a text."""
+    return masked(text.encode()).decode("utf-8", "replace")
+
+
 def _hide(text: bytes, places: Iterable[tuple[int, int]]) -> bytes:
     hidden = bytearray(text)
     for start, end in places:

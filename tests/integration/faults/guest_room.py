@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.machine.run import ProcessResult
-from nanny_ops.machine.targets.target import MARGIN, Call, Problem, RunState
+from nanny_ops.machine.targets.target import MARGIN, MAX_ARGUMENTS, Call, Problem, RunState
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes import question_round
 from tests.fakes.guest_node import NODE, GuestNode
@@ -148,6 +148,7 @@ class Wire:
 class Inside:
     """The target of one supervisor, and what it starts there."""
 
+    max_arguments = MAX_ARGUMENTS
     room: Room
     errands: Errands
 

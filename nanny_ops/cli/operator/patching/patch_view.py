@@ -183,6 +183,7 @@ def _show_report(report: PatchReport) -> None:
         "lost since the patch": report.changed_services(lost=True),
         "changed since the patch": report.changed_services(lost=False),
         "services and ports": "as before" if report.service_changes == [] else None,
+        **(report.watch.facts() if report.watch else {}),
         "restarted": report.restarted,
         "to be restarted": report.to_restart(),
         "new files beside": report.conffiles,

@@ -10,7 +10,7 @@ from nanny_ops.protocol.probe import MAX_PROBES
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: Losses that one look at a unit or a port cannot tell from health.
-_UNSEEN = frozenset({"crashing", "loopback", "disabled", "cannot_start"})
+_UNSEEN = frozenset({"crashing", "loopback", "disabled", "cannot_start", "stopped", "unaccepted", "deserted"})
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -29,6 +29,8 @@ class Baseline:
     images: list[ImageUpdate] = field(default_factory=list)
     #: Until when a service that the patch or its reboot has left down may be started, in seconds since 1970.
     starts_until: float = 0
+    #: The services that its watches have seen to draw a new port at each start.
+    drawing: list[str] = field(default_factory=list)
     #: Why the target could not be read before the patch; ``before`` is empty then.
     unread: str = ""
 

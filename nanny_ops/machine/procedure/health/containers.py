@@ -15,6 +15,7 @@ from nanny_ops.machine.procedure.health.finding import (
     loss,
     note,
     starting,
+    unknown,
 )
 from nanny_ops.machine.procedure.health.services import Services
 
@@ -65,7 +66,7 @@ class Containers:
                 yield loss(Item("service", name, ""), *_ending(job, was_stopped=False), "firm", ONCE_MORE)
         before = self.services.before.engine
         if before is not None and before.started is None:
-            yield note(DOCKER, "unknown", "did not answer before the patch, so its containers are not compared")
+            yield unknown(DOCKER, "did not answer before the patch, so its containers are not compared", 0)
         if problem := self.services.now.proof:
             predicate = f"runs, but can no longer start a container: {problem.rstrip('.')}"
             yield loss(DOCKER, "cannot_start", predicate, "weak", ONCE_MORE)

@@ -3,6 +3,7 @@
 from collections import Counter
 from dataclasses import dataclass, field
 
+from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import Unit
 
@@ -31,11 +32,19 @@ class Course:
     replaced_images: tuple[str, ...] = ()
     #: The containers that an earlier watch has seen ended while their engine still ran.
     ended: set[str] = field(init=False)
+    ports: DrawnPorts = field(default_factory=DrawnPorts)
+    #: The ports that have had a client since the patch, or since the boot after it.
+    visited: set[str] = field(default_factory=set)
+    #: When each log file was last seen to get a further error.
+    erring_at: dict[str, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         """Remember what the first look will replace."""
         earlier = self.last.containers if self.last and self.last.engine == self.before.engine else {}
         self.ended = {name for name, container in earlier.items() if not container.is_up}
+        if self.last is not None:
+            self.ports.add(self.before, self.last)
+            self.visited |= _with_clients(self.last)
 
     def add(self, look: Look, at: float) -> None:
         """Take a further look into account."""
@@ -49,7 +58,18 @@ class Course:
                 self.up_since.pop(name, None)
             elif name not in self.up_since or old is None or old.pid != unit.pid:
                 self.up_since[name] = at - (max(0.0, look.time - unit.started) if unit.started else 0)
+        self.ports.add(self.before, look)
+        self._add_signs(look, at)
         self.last, self.last_at = look, at
+
+    def _add_signs(self, look: Look, at: float) -> None:
+        earlier = self.last or self.before
+        if earlier.boot != look.boot:
+            self.visited = set()
+        self.visited |= _with_clients(look)
+        for path, errors in look.erring.items():
+            if earlier.erring.get(path) != errors:
+                self.erring_at[path] = at
 
     def is_new(self, unit: Unit, look: Look) -> bool:
         """Return whether the main process of a service is another one than before the patch."""
@@ -68,3 +88,7 @@ class Course:
         used = (unit.cpu_seconds or 0) - (old.cpu_seconds or 0)
         if unit.name in self.up_since and not self.restarts[unit.name] and used > BUSY * (at - self.last_at):
             self.busy.add(unit.name)
+
+
+def _with_clients(look: Look) -> set[str]:
+    return {name for name, traffic in look.traffic.items() if traffic.clients}

@@ -5,11 +5,22 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change, Item
-from nanny_ops.machine.procedure.health import pages
+from nanny_ops.machine.procedure.health import drawn_ports, pages, signs
+from nanny_ops.machine.procedure.health.asking import differences
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.containers import Containers
 from nanny_ops.machine.procedure.health.course import Course
-from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, SILENT, WRONG, Finding, Weight, loss, note
+from nanny_ops.machine.procedure.health.finding import (
+    ONCE_MORE,
+    RETRYING,
+    SILENT,
+    WRONG,
+    Finding,
+    Weight,
+    loss,
+    note,
+    unknown,
+)
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.services import Services
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
@@ -49,8 +60,14 @@ def find(course: Course, now: Look, unsteady: Collection[tuple[str, str]]) -> li
     found += [Finding(change, "note") for change in profile.uncompared(before, now.served)]
     named = {one.change.item.name for one in found if one.change.lost}
     found += [one for one in (*services.others(), *containers.others()) if one.change.item.name not in named]
-    troubled = {one.unit for one in (*found, *answers) if one.weight != "note"}
-    return [*found, *answers, *(one for one in services.complaints() if one.unit not in troubled)]
+    answers += [*differences.of_answers(course.before, now), *differences.of_plugins(course.before, now)]
+    found += answers
+    # What only hints at trouble is told of a service of which nothing else is known.
+    for hint in (*signs.find(course, now), *services.complaints(), *signs.complaints(course, now)):
+        is_known = any(one.unit == hint.unit and one.weight != "note" for one in found)
+        if (hint.weight == "firm" or not is_known) and (hint.change.item.kind, hint.change.item.name) not in unsteady:
+            found.append(hint)
+    return found
 
 
 def _is_up(finding: Finding, now: Look) -> bool:
@@ -66,8 +83,11 @@ def _with_parts(finding: Finding, gone: list[Item]) -> Finding:
 
 
 def _pages(before: Look, now: Look) -> Iterator[Finding]:
+    still = {page.port.name for page in pages.choose(now)}
     for page in pages.choose(before):
         old, state = before.pages.get(page.url), now.pages.get(page.url)
+        if state is None and pages.serves(old) and page.port.name in still:
+            yield unknown(Item("page", page.url, "", unit=page.port.unit), "can no longer be asked", WRONG)
         port = now.served.find("port", page.port.name)
         if old is None or state is None or port is None or not (how := pages.worsening(old, state)):
             continue
@@ -95,6 +115,16 @@ class _Listeners:
     is_proved: bool
 
     def weigh(self, change: Change) -> Finding:
+        finding, item, course = self._weigh(change), change.item, self.services.course
+        is_closed = change.how == "gone" and finding.weight != "note" and self._was_restarted(item.unit)
+        if not is_closed or not drawn_ports.may_be_drawn(item, course.before, self.services.now):
+            return finding
+        if item.unit in course.ports.drawing:
+            return note(item, "replaced", "is closed, since its service draws a new port at each start")
+        is_untested = item.unit not in course.ports.restarted and int(item.name[4:]) >= drawn_ports.UNUSUAL
+        return replace(finding, weight="weak" if is_untested else finding.weight, may_be_drawn=True)
+
+    def _weigh(self, change: Change) -> Finding:
         item, before = change.item, self.services.before
         if not change.lost:
             return Finding(change, "note")

@@ -4,9 +4,10 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from nanny_ops.diagnosis.profile import Item
 from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import container_suspects, shell, suspects
+from nanny_ops.machine.procedure.health import container_suspects, shell, signs, suspects
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
@@ -15,7 +16,7 @@ from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import MAX_EVIDENCE, SavedEvidence
-from nanny_ops.protocol.text.redaction import masked
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: Failing services, other services, and log files that are read; seconds for each log, and characters of a text.
 MAX_UNITS, MAX_NEIGHBOURS, MAX_FILES, LOG_SECONDS, MAX_TEXT = 3, 4, 5, 3, 4096
@@ -103,7 +104,7 @@ def _neighbours(before: Look, now: Look, failing: Sequence[str]) -> list[str]:
 
 
 def _told(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said]:
-    """Yield what the looks have already seen: failed tests of a configuration, and pages."""
+    """Yield what the looks have already seen: failed tests of a configuration, pages, and answers."""
     about = {one.unit for one in findings}
     for (name, _kind), problem in now.checks.items():
         if problem and name in about:
@@ -120,14 +121,23 @@ def _told(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said
         old, new = before.texts.get(url, ""), now.texts.get(url, "")
         text = "\n".join(filter(None, (change.text, old and f"Before: {old}", new and f"Now: {new}")))
         yield Said("", _evidence(url, "page", text, "" if new == old else new))
+    for change in [one.change for one in findings if one.change.item.kind in ("answer", "check")][:MAX_UNITS]:
+        yield Said("", _evidence(change.item.name, "answer", change.text, _words(before, now, change.item)))
+
+
+def _words(before: Look, now: Look, item: Item) -> str:
+    """Return what a server or a check of the admin has said of its failure."""
+    if item.kind == "check":
+        return now.plugins.get(item.name, (0, ""))[1]
+    worse = now.all_answers[item.name].worsening(before.all_answers[item.name], now.time)
+    return worse.said if worse else ""
 
 
 def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) -> Iterator[Said]:
     grown = [path for path, size in now.logs.items() if size != before.logs.get(path, 0)]
     files: dict[str, str] = {}
     for name in units:
-        stems = {re.sub(r"[^a-z].*", "", name.lower()), name.removeprefix(SUPERVISED)} - {""}
-        files |= {path: name for path in grown if path not in files and any(stem in path for stem in stems)}
+        files |= {path: name for path in grown if path not in files and signs.is_log_of(name, path)}
     journals = [name for name in units if now.has_systemd and not name.startswith((SUPERVISED, CONTAINER))]
     sources = [(name, "unit", name, before.time) for name in journals]
     sources += [(name, "container", name, before.time) for name in units if name in now.containers]
@@ -145,9 +155,7 @@ def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) ->
 
 
 def _evidence(subject: str, kind: str, text: str, line: str) -> SavedEvidence:
-    text = "\n".join(map(plain, _masked(text).splitlines()))[-MAX_TEXT:]
-    return SavedEvidence(subject=plain(subject)[:255], kind=kind, text=text, line=plain(_masked(line)).strip()[:512])
-
-
-def _masked(text: str) -> str:
-    return masked(text.encode()).decode("utf-8", "replace")
+    text = "\n".join(map(plain, masked_text(text).splitlines()))[-MAX_TEXT:]
+    return SavedEvidence(
+        subject=plain(subject)[:255], kind=kind, text=text, line=plain(masked_text(line)).strip()[:512]
+    )

@@ -6,8 +6,8 @@ from typing import Literal
 from nanny_ops.diagnosis.profile import Change, Item
 
 #: ``firm`` evidence rolls back and ``weak`` evidence needs attention, once it has lasted. What is ``starting`` is
-#: waited for, and a ``note`` is no loss.
-Weight = Literal["firm", "weak", "starting", "note"]
+#: waited for, what is ``unknown`` could not be checked, and a ``note`` is no loss.
+Weight = Literal["firm", "weak", "starting", "unknown", "note"]
 
 #: Seconds that a finding must last. A service that is down, or a failed test of its configuration, is looked at once
 #: more. A wrong answer, a moved listener and a crash loop also occur while a good update migrates its data. A service
@@ -26,6 +26,8 @@ class Finding:
     explains: bool = False
     #: Whether the service may be started once more.
     startable: bool = False
+    #: Whether a further restart of the service would show if it draws a new port at each start.
+    may_be_drawn: bool = False
 
     @property
     def key(self) -> tuple[str, str, str]:
@@ -52,3 +54,8 @@ def note(item: Item, how: str, predicate: str) -> Finding:
 def starting(item: Item, predicate: str) -> Finding:
     """Return the finding that an item is on its way."""
     return Finding(Change(item, "unknown", False, predicate), "starting", explains=True)
+
+
+def unknown(item: Item, predicate: str, patience: float) -> Finding:
+    """Return the finding that an item could not be checked."""
+    return Finding(Change(item, "unknown", False, predicate), "unknown", patience)

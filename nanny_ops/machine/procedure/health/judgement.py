@@ -62,6 +62,11 @@ class Judgement:
             return []
         return [one.unit for one in self.findings if one.startable and one.unit not in self.course.started]
 
+    def to_restart(self) -> list[str]:
+        """Return the services whose port has moved; a restart shows whether they draw a new one at each start."""
+        units = (one.unit for one in self.findings if one.may_be_drawn)
+        return [name for name in dict.fromkeys(units) if name not in self.course.ports.restarted]
+
     def see(self, look: Look, at: float, *, may_start: bool = False) -> None:
         """Take a look into account."""
         self._unread_since = None
@@ -81,7 +86,7 @@ class Judgement:
         elif not waits and (left := self._unsteady_for(at)) > 0 and at - self.began < LIMIT:
             self.pause = min(max(left, 1), MAX_PAUSE)
         elif not waits:
-            self._end("degraded" if due else "healthy", due)
+            self._end(_result_of(due), due)
         elif at - self.began >= LIMIT:
             self._end_in_doubt(open_)
         else:
@@ -149,5 +154,13 @@ class Judgement:
         }
         self.findings = [unknown.get(one, one) for one in self.findings]
         lost = [one for one in self.findings if one.change.lost]
-        self._end("degraded" if lost else "unknown", [*lost, *unknown.values()])
+        unchecked = [one for one in open_ if one.weight == "unknown"]
+        self._end("degraded" if lost else "unknown", [*lost, *unknown.values(), *unchecked])
         self.reason = f"After {LIMIT // 60} minutes: {self.reason}"
+
+
+def _result_of(due: list[Finding]) -> str:
+    """Return the result of a watch without firm evidence."""
+    if any(one.weight == "weak" for one in due):
+        return "degraded"
+    return "unknown" if due else "healthy"

@@ -3,20 +3,47 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import NamedTuple
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item, Profile
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks
 from nanny_ops.machine.procedure.health import container, shell, unit
+from nanny_ops.machine.procedure.health.asking.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: Maximum number of characters of the names of units that a look asks for, so that it stays one call.
 MAX_NAMES = 3000
 #: What each query of a look reads, for messages.
-_SUBJECTS = ("services and ports", "the state of each service", "what the services need to start", "containers")
+_SUBJECTS = (
+    "services and ports",
+    "the state of each service",
+    "what the services need to start",
+    "connections and logs",
+    "databases and sockets",
+    "its own checks",
+    "containers",
+)
+#: Where the admin of a target keeps its own checks.
+PLUGINS = "/etc/nanny-ops/checks.d"
+
+
+class Traffic(NamedTuple):
+    """Of a TCP port: the connections that wait to be accepted, and the addresses that are connected."""
+
+    waiting: int
+    clients: int
+
+
+class LastErrors(NamedTuple):
+    """The places in a log file at which its third last and its last error begin."""
+
+    third_last: int
+    last: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,12 +51,14 @@ class Look:
     """The rows that the target has printed, which is also how a look is stored."""
 
     profile_rows: list[str]
-    #: Those of ``units.sh``, ``next_start.sh`` and ``containers.sh``.
+    #: Those of the other scripts in :func:`queries`.
     rows: list[str] = field(default_factory=list)
     #: The state of each page by its URL; see :mod:`nanny_ops.machine.procedure.health.pages`.
     pages: dict[str, str] = field(default_factory=dict)
     #: The first words of each page.
     texts: dict[str, str] = field(default_factory=dict)
+    #: What the servers have answered on their ports; see :mod:`nanny_ops.machine.procedure.health.asking`.
+    answers: dict[str, Answer] = field(default_factory=dict)
 
     @cached_property
     def units(self) -> dict[str, Unit]:
@@ -114,6 +143,73 @@ class Look:
         """Return whether :attr:`errors` could be read."""
         return ["journal"] not in self._rows("unread", 1)
 
+    @property
+    def has_signs(self) -> bool:
+        """Return whether it has the rows of ``signs.sh``, which a look of an earlier release lacks."""
+        return "signs" in self.rows
+
+    @cached_property
+    def traffic(self) -> dict[str, Traffic]:
+        """Return the traffic of each TCP port that listens, also of those that the profile leaves out."""
+        rows = self._rows("traffic", 3)
+        return {name: Traffic(unit.number(waiting), unit.number(clients)) for name, waiting, clients in rows}
+
+    @property
+    def stopped(self) -> dict[str, set[int]]:
+        """Return the processes that a signal has stopped, by their service."""
+        found: dict[str, set[int]] = {}
+        for pid, name in self._rows("stopped", 2):
+            found.setdefault(name, set()).add(unit.number(pid))
+        return found
+
+    @cached_property
+    def erring(self) -> dict[str, LastErrors]:
+        """Return the log files that were written within a day, and have three errors near their end."""
+        rows = self._rows("erring", 3)
+        return {path: LastErrors(unit.number(third), unit.number(last)) for path, third, last in rows}
+
+    @cached_property
+    def activated(self) -> dict[str, str]:
+        """Return the service of each port that systemd holds."""
+        return {port: name for port, name in self._rows("activated", 2)}  # noqa: C416  the rows are lists
+
+    @property
+    def trusts_itself(self) -> bool:
+        """Return whether fail2ban, if it runs, ignores the target's own addresses."""
+        return not any(self._rows("guard", 1))
+
+    @property
+    def zones(self) -> list[tuple[str, str]]:
+        """Return the primary zones of DNS servers, each after the server's program; only the first look has them."""
+        return [(program, zone) for program, zone in self._rows("zone", 2)]
+
+    @cached_property
+    def databases(self) -> dict[str, Answer]:
+        """Return what the databases have answered to root, by the path of their socket."""
+        found: dict[str, Answer] = {}
+        for protocol, path, step, problem, said in self._rows("answer", 5):
+            socket = self.served.find("socket", path)
+            answer = found.setdefault(path, Answer(protocol=protocol, unit=self._database_unit(protocol, socket)))
+            answer.steps[step] = Outcome(problem, masked_text(said).strip(), is_firm=not answer.steps)
+        return found
+
+    @property
+    def all_answers(self) -> dict[str, Answer]:
+        """Return the answers on ports and sockets, each by a name for sentences."""
+        return self.answers | {f"{answer.protocol} on {path}": answer for path, answer in self.databases.items()}
+
+    @property
+    def plugins(self) -> dict[str, tuple[int, str]]:
+        """Return the exit code and the first line of each of the admin's own checks."""
+        return {name: (unit.number(code), masked_text(said).strip()) for name, code, said in self._rows("plugin", 3)}
+
+    def _database_unit(self, protocol: str, socket: Item | None) -> str:
+        """Return the service behind a database's socket, which systemd may hold for it."""
+        if socket is not None and socket.unit:
+            return socket.unit
+        names = ("mariadb.service", "mysql.service", "mysqld.service") if protocol == "MySQL" else ()
+        return next((found.name for name in names if (found := self.find(name)) and found.load == "loaded"), "")
+
     def find(self, name: str) -> Unit | None:
         """Return the unit that has a name, also as an alias."""
         return self.units.get(name) or next((one for one in self.units.values() if name in one.aliases), None)
@@ -126,7 +222,8 @@ class Look:
 def queries(before: Look | None, *, prove: bool = False, read_only: bool = False) -> list[Query]:
     """Return the queries of a look; the first one lists all units, later ones those that run or ran.
 
-    With ``prove`` a container is started, if the target had Docker. With ``read_only`` no configuration is tested.
+    With ``prove`` a container is started, if the target had Docker. With ``read_only`` no configuration is tested, no
+    database is asked, and none of the admin's checks runs.
     """
     names, room = [], MAX_NAMES
     for name, found in before.units.items() if before and before.has_systemd else ():
@@ -135,10 +232,14 @@ def queries(before: Look | None, *, prove: bool = False, read_only: bool = False
         if is_asked and (room := room - len(name) - 1) > 0:
             names.append(name)
     containers = shell.query("containers", *(["--prove"] if prove else []), seconds=140, max_output=50_000)
+    sockets = [path for path, answer in before.databases.items() if answer.serves] if before else ["--all"]
     return [
         probe_checks.profile_query(),
         shell.query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
         shell.query("next_start", *(["--no-tests"] if read_only else []), seconds=90, max_output=48_000),
+        shell.query("signs", seconds=30, max_output=18_000),
+        shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
+        shell.query("plugins", *([] if read_only else [PLUGINS]), seconds=160, max_output=12_000),
         *([containers] if before is None or before.engine else []),
     ]
 

@@ -1,11 +1,15 @@
 # shellcheck shell=sh disable=SC2020,SC2086
-# Print whether the running services could start again, which sites the web servers have, and the sizes of the logs.
+# Print whether the running services could start again, and whether those would start that wait for a socket, a timer
+# or cron; then which sites the web servers have, and the sizes of the logs.
 # It starts no service and no job. A configuration is tested only beside its running server, since a test creates
 # missing logs as root. With the argument --no-tests none is tested.
 export LC_ALL=C
 cd / || exit
 option=${1:-}
-tell() { printf 'check\t%s\t%s\t%s\n' "$1" "$2" "$(printf '%s' "$3" | tr '\t\n' '  ' | cut -c 1-600)"; }
+tell() { # unit, kind of check, problem
+    [ -z "$3" ] || set -- "$1" "$2" "$(printf '%s' "$3" | tr '\t\n' '  ' | cut -c 1-600)"
+    printf 'check\t%s\t%s\t%s\n' "$@"
+}
 tried() { # unit, command
     unit=$1
     shift
@@ -19,32 +23,91 @@ tried() { # unit, command
 }
 # Only a program of root is given to ldd, which is not safe with the files of others.
 loads() { # unit, program
-    problem=''
-    if [ ! -x "$2" ]; then
-        problem="its program $2 is missing"
-    elif [ "$(head -c 2 "$2" | tr -d '\0')" = '#!' ]; then
-        interpreter=$(head -n 1 "$2" | sed 's/^#! *//; s/[ \r].*//')
-        [ -x "$interpreter" ] || problem="its interpreter $interpreter is missing"
-    elif [ -n "$(find -L "$2" -prune -user root ! -perm -002 ! -perm -020)" ]; then
-        problem=$(timeout 5 ldd "$2" 2>&1 | grep 'not found' | head -n 1)
-    fi
+    problem='' first=''
+    [ ! -x "$2" ] || IFS= read -r first <"$2"
+    case $first in
+        '#!'*)
+            set -f
+            set -- "$1" "$2" ${first#??}
+            set +f
+            interpreter=${3:-}
+            case $interpreter in */env) case ${4:-} in -* | *=*) ;; *) interpreter=${4:-env} ;; esac ;; esac
+            command -v "$interpreter" >/dev/null || problem="its interpreter $interpreter is missing" ;;
+        *)
+            if [ ! -x "$2" ]; then
+                problem="its program is missing"
+            elif [ -n "$(find -L "$2" -prune -user root ! -perm -002 ! -perm -020)" ]; then
+                problem=$(timeout 5 ldd "$2" 2>&1 | grep -m 1 'not found')
+            fi ;;
+    esac
     tell "$1" program "${problem:+$2: $problem}"
 }
+exists() { # unit, kind of check, path; "-" is none
+    if [ "$3" = - ]; then :; elif [ -e "$3" ]; then tell "$1" "$2" ''; else tell "$1" "$2" "$3 is missing"; fi
+}
+# A line is a service, its state, and what it needs: program, script, environment file, folder and user.
 if [ -d /run/systemd/system ]; then
-    shown=$(timeout 20 systemctl show --state=running -p Id,ExecStart,EnvironmentFiles '*.service') || exit
-    running=$(printf '%s\n' "$shown" | awk '
-        /^ExecStart=/ && program == "" { program = $2; sub(/^path=/, "", program) }
-        /^EnvironmentFiles=\/[^ *]* \(ignore_errors=no\)/ { file = substr($1, 18) }
-        /^Id=/ { name = substr($0, 4) }
-        function flush() { if (name != "" && name !~ /^(systemd-|pve-container)/) print name, program, file; name = program = file = "" }
-        $0 == "" { flush() } END { flush() }') || exit
+    wanted=Id,LoadState,SubState,ExecStart,EnvironmentFiles,WorkingDirectory,User,DynamicUser
+    shown=$(timeout 20 systemctl show --state=running -p $wanted '*.service') || exit
+    called=$(timeout 20 systemctl show --state=active -p Triggers '*.timer' '*.socket' '*.path') || exit
+    called=$(printf '%s\n' "$called" | sed -n 's/^Triggers=\([A-Za-z0-9:_.@-]*[^@]\.service\)$/\1/p' | grep -v '^systemd-' | head -n 60)
+    [ -z "$called" ] || called=$(timeout 20 systemctl show -p $wanted -- $called) || exit
+    services=$(printf '%s\n\n%s\n\n' "$shown" "$called" | awk '
+        function given(key) { return key in has && has[key] != "" ? has[key] : "-" }
+        /^ExecStart=/ && !("program" in has) {
+            has["program"] = substr($2, 6)
+            if ($5 ~ /^\/(usr|opt|srv|var\/www)\/[^$%]*$/) has["script"] = $5
+        }
+        /^EnvironmentFiles=\/[^ *]* \(ignore_errors=no\)/ { has["file"] = substr($1, 18) }
+        /^(Id|LoadState|SubState|User|DynamicUser)=[^ ]*$|^WorkingDirectory=\/[^ ]*$/ { split($0, part, "="); has[part[1]] = part[2] }
+        $0 == "" {
+            name = given("Id")
+            if (given("DynamicUser") == "yes") has["User"] = has["WorkingDirectory"] = ""
+            state = given("SubState") == "running" ? "running" : given("LoadState")
+            if (name !~ /^(-$|systemd-|pve-container)/ && !seen[name]++)
+                print name, state, given("program"), given("script"), given("file"), given("WorkingDirectory"), given("User")
+            split("", has)
+        }') || exit
 else
-    running=$(for file in /run/*.pid /run/*/*.pid; do [ ! -d "/proc/$(head -c 10 "$file" | tr -cd 0-9)/fd" ] || basename "$file" .pid; done)
+    services=$(for file in /run/*.pid /run/*/*.pid; do
+        [ ! -d "/proc/$(head -c 10 "$file" | tr -cd 0-9)/fd" ] || echo "$(basename "$file" .pid) running - - - - -"
+    done)
 fi
+# The jobs of cron; a line that first tests for its program is meant to outlive its package.
+jobs=$({
+    grep -hs '' /etc/crontab /etc/cron.d/* | awk '$1 ~ /^[0-9*@]/ { $($1 ~ /^@/ ? 2 : 6) = ""; print }'
+    grep -hs '' /var/spool/cron/crontabs/* /var/spool/cron/* /etc/crontabs/*
+    for file in /etc/cron.hourly/* /etc/cron.daily/* /etc/cron.weekly/* /etc/cron.monthly/*; do [ ! -x "$file" ] || echo "@daily $file"; done
+} | awk '$1 ~ /^[0-9*@]/ {
+    at = $1 ~ /^@/ ? 2 : 6
+    if ($at == "cd" && $(at + 2) == "&&") at += 3
+    script = $(at + 1) ~ /^\/(usr|opt|srv|var\/www)\/[A-Za-z0-9_.\/+-]*$/ ? $(at + 1) : "-"
+    if ($at ~ /^[A-Za-z0-9_.\/+-]+$/ && $at !~ /^(test|command|if|which)$|^\.|\/test$/ && !seen[$at, script]++ && ++count <= 60) print $at, script
+}') || exit
+while read -r program script; do
+    name=cron:$script
+    [ "$script" != - ] || name=cron:$program
+    case $program in /* | '') ;; *) found=$(command -v "$program") && program=$found || program=/usr/bin/$program ;; esac
+    case $program in /*) loads "$name" "$program"; exists "$name" script "$script" ;; esac
+done <<END
+$jobs
+END
 web=''
-while read -r name program file; do
+while read -r name state program script file folder user; do
+    case $state in
+        '') continue ;;
+        running | loaded) tell "$name" unit '' ;;
+        *) tell "$name" unit "its unit is $state" ;;
+    esac
     case $program in /*) loads "$name" "$program" ;; esac
-    if [ -z "$file" ]; then :; elif [ -e "$file" ]; then tell "$name" file ''; else tell "$name" file "$file is missing"; fi
+    exists "$name" script "$script"
+    exists "$name" file "$file"
+    case $folder in /run/*) ;; *) exists "$name" folder "$folder" ;; esac
+    case $user in
+        - | [0-9]*) ;;
+        *) if id -u -- "$user" >/dev/null; then tell "$name" user ''; else tell "$name" user "its user $user is missing"; fi ;;
+    esac
+    [ "$state" = running ] || continue
     case ${name%.service} in
         nginx) tried "$name" nginx -t -q; web="$web /etc/nginx/nginx.conf /etc/nginx/sites-enabled /etc/nginx/conf.d /etc/nginx/http.d" ;;
         apache2) tried "$name" apache2ctl -t; web="$web /etc/apache2/sites-enabled" ;;
@@ -64,7 +127,7 @@ while read -r name program file; do
                 -D "/etc/postgresql/${cluster%%-*}/${cluster#*-}" -C port ;;
     esac
 done <<END
-$running
+$services
 END
 [ -z "$web" ] || find -L $web -maxdepth 1 -type f -exec cat {} + | sed 's/#.*//' | tr ';{}' '\n\n\n' | awk '
     $1 == "server_name" || $1 == "ServerName" { if (!seen[$2]++) print "site\t" $2 }
@@ -77,5 +140,5 @@ END
     }
     END { for (place in far) if (!(place in own)) { print "web\tremote"; break } }' || exit
 find /var/log -maxdepth 2 -type f \( -name '*.log' -o -name '*_log' -o -name '*.err' \) ! -name '*access*' | head -n 200 |
-    while read -r file; do printf 'log\t%s\t%s\n' "$file" "$(stat -c %s "$file")"; done
+    tr '\n' '\0' | xargs -0 -r stat -c 'log	%n	%s'
 echo end

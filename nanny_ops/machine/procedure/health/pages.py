@@ -40,6 +40,8 @@ class Page:
     url: str
     address: str
     port: Item
+    #: The name under which it is asked; empty for the server's default.
+    site: str = ""
 
 
 def choose(look: Look) -> list[Page]:
@@ -52,10 +54,23 @@ def choose(look: Look) -> list[Page]:
     return pages[:MAX_PAGES]
 
 
+def local_address(port: Item) -> str:
+    """Return the address at which a port is asked: loopback, if it listens there."""
+    hosts = port.state.split(",")
+    if {"0.0.0.0", "::", "127.0.0.1"} & set(hosts):  # noqa: S104  nothing is bound
+        return "127.0.0.1"
+    return next((host for host in hosts if host.startswith("127.") or host == "::1"), hosts[0])
+
+
+def serves(state: str | None) -> bool:
+    """Return whether a page has a state from which it can worsen."""
+    return state is not None and state != NO_ANSWER and not state.startswith("5")
+
+
 def worsening(before: str, now: str) -> Literal["", "down", "unavailable", "doubtful"]:
     """Return how the state of a page has worsened; good updates change pages, redirect, and ask for a login."""
     (was, old_type, old_flaw), (status, kind, flaw) = _parts(before), _parts(now)
-    if was == NO_ANSWER or was.startswith("5"):
+    if not serves(before):
         return ""
     if status == "503":
         return "unavailable"
@@ -92,8 +107,7 @@ def _speaks_http(item: Item, *, streams: bool) -> bool:
 
 
 def _page(port: Item, site: str) -> Page:
-    number, hosts = int(port.name[4:]), port.state.split(",")
-    address = "127.0.0.1" if {"0.0.0.0", "::", "127.0.0.1"} & set(hosts) else hosts[0]  # noqa: S104  nothing is bound
+    number, address = int(port.name[4:]), local_address(port)
     host = site or (f"[{address}]" if ":" in address else address)
     scheme, usual = ("https", 443) if number in TLS_PORTS else ("http", 80)
-    return Page(f"{scheme}://{host}/" if number == usual else f"{scheme}://{host}:{number}/", address, port)
+    return Page(f"{scheme}://{host}/" if number == usual else f"{scheme}://{host}:{number}/", address, port, site)

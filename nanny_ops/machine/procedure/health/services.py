@@ -86,7 +86,9 @@ class Services:
         passed = self.before.checks
         for (name, kind), problem in self.now.checks.items():
             if problem and passed.get((name, kind)) == "":
-                predicate = f"runs, but would not start again: {problem.rstrip('.')}"
+                is_awake = self.now.served.find("service", name) is not None
+                how = "runs, but would not start again" if is_awake else "would not start when it is called"
+                predicate = f"{how}: {problem.rstrip('.')}"
                 yield loss(Item("service", name, ""), "cannot_start", predicate, "weak", ONCE_MORE)
                 passed = {key: value for key, value in passed.items() if key[0] != name}
 

@@ -1,5 +1,7 @@
 # shellcheck shell=sh disable=SC2086
-# Start services and containers once more. Arguments: their names, as a look has them.
+# Start services and containers once more. Arguments: their names, as a look has them; after --running, those of
+# services that run.
+[ "$1" != --running ] || { shift; exec systemctl try-restart --no-block -- "$@"; }
 export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
 containers=''
 for name; do

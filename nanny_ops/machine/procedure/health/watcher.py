@@ -12,9 +12,11 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure import probe_checks, target_network, target_query
 from nanny_ops.machine.procedure.health import evidence, look, pages, result, shell
+from nanny_ops.machine.procedure.health.asking import caller, differences
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
 from nanny_ops.machine.procedure.health.course import Course
+from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import Judgement
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -71,6 +73,7 @@ class Watcher:
             return
         try:
             seen = self._with_pages(look.parse(answers), judgement.course.before)
+            seen = replace(seen, answers=caller.again(context, judgement.course, seen))
         except (MachineError, StepFailed) as error:
             stopped = context.pve is not None and context.pve.left_in() == "stopped"
             judgement.miss(str(error), context.pace.tick(), stopped=stopped)
@@ -99,7 +102,7 @@ class Watcher:
     def _see_first(self, answers: Sequence[QueryResult]) -> None:
         try:
             seen = look.parse(answers)
-            seen = self._with_pages(seen, seen)
+            seen = replace(self._with_pages(seen, seen), answers=caller.first(self._context, seen))
         except (MachineError, StepFailed) as error:
             self.health = None, str(error)
             return
@@ -126,8 +129,9 @@ class Watcher:
             history = ProfileStore(self._store.state_dir).read(context.job.vmid)
         entries = history.entries if history and history.system == baseline.before.served.system else ()
         unsteady = {(entry.item.kind, entry.item.name) for entry in entries if entry.item.works and not entry.steady}
+        images = tuple(one.old_image_id for one in baseline.images)
         return Judgement(
-            Course(baseline.before, baseline.last, replaced_images=tuple(one.old_image_id for one in baseline.images)),
+            Course(baseline.before, baseline.last, replaced_images=images, ports=DrawnPorts(set(baseline.drawing))),
             context.pace.tick(),
             unsteady,
             reboot_follows=self._stage == "after" and context.journal.facts.reboot_follows,
@@ -184,6 +188,11 @@ class Watcher:
             judgement.course.started.update(names)
             target_query.run_queries(self._context.target, [shell.query("start", *names, seconds=90, max_output=1)])
             self._context.notes.append(f"Found down, and started once more: {profile.listed(names, ', ')}.")
+        if names := judgement.to_restart():
+            judgement.course.ports.restarted.update(names)
+            query = shell.query("start", "--running", *names, seconds=90, max_output=1)
+            target_query.run_queries(self._context.target, [query])
+            self._context.notes.append(f"Restarted once more, since a port has moved: {profile.listed(names, ', ')}.")
 
     def _mark_step(self, judgement: Judgement) -> None:
         context = self._context
@@ -208,7 +217,9 @@ class Watcher:
         context, last, reason = self._context, judgement.course.last, plain(judgement.reason)
         self.health = {"broken": (False, reason), "unknown": (None, reason)}.get(judgement.result, (True, ""))
         seconds, jobs = round(context.pace.tick() - judgement.began), judgement.jobs[:MAX_STEPS]
+        asked, unasked = differences.coverage(judgement.course.before, last) if last else ([], [])
         watch = Watch(result=judgement.result, reason=reason, seconds=seconds, jobs=jobs)
+        watch = replace(watch, asked=_names(asked), only_running=_names(unasked))
         changes: list[ServiceChange] | None = [
             replace(result.to_record(change), text=plain(change.text)[:4096])
             for change in judgement.changes[:MAX_STEPS]
@@ -224,8 +235,13 @@ class Watcher:
             return
         if judgement.result != "healthy" and last is not None:
             evidence.collect(context, self._baseline, last, judgement.findings)
+        drawing = sorted(judgement.course.ports.drawing)
         try:
-            self._store.write(context.job.vmid, replace(self._baseline, last=last))
+            self._store.write(context.job.vmid, replace(self._baseline, last=last, drawing=drawing))
         except OSError as error:
             context.log(error)
             context.notes.append(f"The state before the patch could not be kept for later checks: {error.strerror}.")
+
+
+def _names(names: Sequence[str]) -> list[str]:
+    return [plain(name)[:255] for name in names[:MAX_STEPS]]

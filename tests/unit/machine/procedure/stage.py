@@ -16,13 +16,14 @@ from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.workflow import Workflow
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets.script_run import RunResult
-from nanny_ops.machine.targets.target import Call, RunState
+from nanny_ops.machine.targets.target import MAX_ARGUMENTS, Call, RunState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.fakes import question_round
 from tests.fakes.guest_node import NODE, GuestNode
 from tests.unit.machine.proxmox.recorded import Time
 
+LOOK = ("units", "next_start", "signs", "servers", "plugins", "containers")
 LIST = b'[{"name":"app","version":"2"}]\n'
 UNIT = Probe(kind="unit", unit="app.service")
 DF = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/x 9 9 4194304 1% /\n"
@@ -36,6 +37,7 @@ def ended(code: int | None, stdout: bytes = b"", stderr: bytes = b"", **more: An
 class FakeTarget:
     """A guest's inside: programs run only while it does; its unit is active while ``disk`` holds what works."""
 
+    max_arguments = MAX_ARGUMENTS
     node: GuestNode
     works_with: tuple[str, ...] = ("1", "2")
     df: str = DF
@@ -58,7 +60,7 @@ class FakeTarget:
             return ended(0, b"active\n") if well else ended(3, b"failed\n")
         if argv[:2] == ["sh", "-c"] and "list_profile" in argv[2]:
             return ended(0, self.serving.encode())
-        if argv[:2] == ["sh", "-c"] and argv[3:4] in (["units"], ["next_start"], ["containers"]):
+        if argv[:2] == ["sh", "-c"] and argv[3:] and argv[3] in LOOK:
             return ended(0, b"end\n")
         return ended(0)
 

@@ -4,7 +4,7 @@ import pytest
 
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.target_query import MAX_OUTPUT, Query, QueryResult
-from nanny_ops.machine.targets.target import Host
+from nanny_ops.machine.targets.target import MAX_ARGUMENTS_OF_VM, Host
 
 pytestmark = pytest.mark.process
 
@@ -63,6 +63,8 @@ def test_a_round_that_is_too_long_is_asked_in_several() -> None:
     sizes = []
 
     class Counted(Host):
+        max_arguments = MAX_ARGUMENTS_OF_VM
+
         def command(self, argv, seconds):
             sizes.append(sum(map(len, argv)))
             return super().command(argv, seconds)

@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.health import look as looks
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.judgement import STEADY, Judgement
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.targets.target import MAX_ARGUMENTS
 
 PATCH, DAY = 1_800_000_000, 86_400
 OLD = {"id": "old", "pid": 10, "since": -DAY, "image": "one"}
@@ -136,6 +137,6 @@ def test_a_published_port_is_told_with_its_container() -> None:
 
 def test_a_target_without_docker_is_asked_in_one_call_and_only_once() -> None:
     first, later = looks.queries(None), looks.queries(look(engine="", gone=True), prove=True)
-    assert sum(len(word) + 1 for query in first for word in query.argv) <= target_query.MAX_ARGUMENTS
+    assert sum(len(word) + 1 for query in first for word in query.argv) <= MAX_ARGUMENTS
     assert sum(query.max_output for query in first) <= target_query.MAX_RESULTS
-    assert [query.argv[3] for query in later[1:]] == ["units", "next_start"]
+    assert [query.argv[3] for query in later[1:]] == ["units", "next_start", "signs", "servers", "plugins"]

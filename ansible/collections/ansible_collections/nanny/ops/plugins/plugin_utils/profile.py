@@ -42,7 +42,8 @@ class Item:
         """Return its name for a sentence."""
         if self.kind == "port":
             return f"{self.name[:3].upper()} port {self.name[4:]}"
-        return {"socket": "socket ", "cluster": "PostgreSQL cluster ", "page": "page "}.get(self.kind, "") + self.name
+        nouns = {"socket": "socket ", "cluster": "PostgreSQL cluster ", "page": "page ", "check": "the check "}
+        return nouns.get(self.kind, "") + self.name
 
     @property
     def on_loopback(self) -> bool:
@@ -102,7 +103,7 @@ class Change:
     @property
     def text(self) -> str:
         """Return a sentence without its full stop."""
-        owner = f" of {self.item.unit or self.item.program}" if self.item.kind in ("port", "socket") else ""
+        owner = f" of {self.item.unit or self.item.program}" if self.item.kind in ("port", "socket", "answer") else ""
         parts = f", and with it went {listed([part.label for part in self.parts], ', ')}" if self.parts else ""
         return f"{self.item.label}{owner.removesuffix(' of ')} {self.predicate}{parts}"
 

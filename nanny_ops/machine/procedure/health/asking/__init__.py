@@ -1,0 +1,1 @@
+"""Ask the services of a target as their clients would, and compare the answers with those before the patch."""

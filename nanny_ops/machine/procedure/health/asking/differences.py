@@ -1,0 +1,66 @@
+"""The findings about what servers and the admin's own checks answer now, and the list of what was proven."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+
+from nanny_ops.diagnosis.profile import Item
+from nanny_ops.machine.procedure.health import pages
+from nanny_ops.machine.procedure.health.finding import WRONG, Finding, Weight, loss, note, unknown
+from nanny_ops.machine.procedure.health.look import Look
+
+#: The exit codes of monitoring plugins; any other says that a check could not run.
+OK, WARNING, CRITICAL = range(3)
+_STATES = {WARNING: "a warning", CRITICAL: "critical"}
+#: Parts of every system, which nobody expects in a list of services.
+_SYSTEM = re.compile(r"systemd-|dbus")
+
+
+def of_answers(before: Look, now: Look) -> Iterator[Finding]:
+    """Yield the servers that answer worse than before; a port that is closed is a finding of its own."""
+    present = now.all_answers
+    for name, old in before.all_answers.items():
+        if name not in present or not old.serves:
+            continue
+        item = Item("answer", name, "", unit=old.unit)
+        if not present[name].steps:
+            yield unknown(item, "can no longer be asked", WRONG)
+        elif worse := present[name].worsening(old, now.time):
+            yield loss(item, "changed", worse.predicate, "firm" if worse.is_firm else "weak", WRONG)
+
+
+def of_plugins(before: Look, now: Look) -> Iterator[Finding]:
+    """Yield the checks in ``checks.d`` that are worse than before, and those that could not run."""
+    for name, (was, _) in before.plugins.items():
+        item = Item("check", name, "")
+        code, said = now.plugins.get(name, (-1, "it is gone"))
+        said = f": {said.rstrip('.')}" if said else ""
+        if code == OK:
+            continue
+        if code not in _STATES:
+            yield unknown(item, f"could not run{said}", WRONG if was in (OK, *_STATES) else 0)
+        elif was not in (OK, *_STATES):
+            yield unknown(item, f"could not run before the patch, and is {_STATES[code]} now{said}", WRONG)
+        elif code > was:
+            weight: Weight = "firm" if code == CRITICAL else "weak"
+            yield loss(item, "failed", f"is {_STATES[code]} now{said}", weight, WRONG)
+        else:
+            yield note(item, "changed", f"is {_STATES[code]}, and was no better before the patch{said}")
+
+
+def coverage(before: Look, now: Look) -> tuple[list[str], list[str]]:
+    """Return the services that were asked before and after, each with how, and those that were only seen running."""
+    ways: dict[str, list[str]] = defaultdict(list)
+    for page in pages.choose(before):
+        if pages.serves(before.pages.get(page.url)) and page.url in now.pages:
+            ways[page.port.unit or page.port.program].append("HTTP")
+    for name, answer in before.all_answers.items():
+        if answer.serves and name in now.all_answers and now.all_answers[name].steps:
+            ways[answer.unit or name].append(answer.protocol.removesuffix("'s TLS"))
+    for name, container in before.containers.items():
+        if container.health == "healthy":
+            ways[name].append("its healthcheck")
+    asked = [f"{name} ({', '.join(dict.fromkeys(how))})" for name, how in ways.items()]
+    asked += [f"the check {name}" for name, (code, _) in before.plugins.items() if code in (OK, WARNING)]
+    running = [item.name for item in before.served.items if item.kind == "service" and item.state == "running"]
+    return sorted(asked), sorted(name for name in running if name not in ways and not _SYSTEM.match(name))

@@ -1,0 +1,107 @@
+"""Which ports of a target are asked, and in which protocol; this module runs nothing."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from nanny_ops.diagnosis.profile import Item
+from nanny_ops.machine.procedure.health import pages
+from nanny_ops.machine.procedure.health.asking.client import Exchange, Step
+from nanny_ops.machine.procedure.health.asking.protocols import DNS, KNOCK, PROTOCOLS, TLS, Protocol, zone_steps
+from nanny_ops.machine.procedure.health.look import Look
+
+#: Maximum number of questions in a look, and of zones that a DNS server is asked for.
+MAX_QUESTIONS, MAX_ZONES = 32, 5
+_GUARDS = re.compile(r"(fail2ban|sshguard|crowdsec)(\.service)?")
+_ZONE = re.compile(r"([A-Za-z0-9_-]{1,63}\.){0,10}[A-Za-z0-9_-]{1,63}")
+
+
+@dataclass(frozen=True)
+class Question:
+    """A port, the protocol in which it is asked, and its service; ``site`` is the name given in a TLS handshake."""
+
+    protocol: Protocol
+    port: Item
+    unit: str
+    site: str = ""
+
+    @property
+    def name(self) -> str:
+        """Return what identifies it, such as ``SMTP on port 25``."""
+        name = f"{self.protocol.name} on port {self.port.name[4:]}"
+        return f"{name} for {self.site}" if self.site else name
+
+    def exchange(self, before: Look) -> Exchange:
+        """Return the exchange; a DNS server is asked for the zones that it had before the patch."""
+        protocol, number = self.protocol, int(self.port.name[4:])
+        is_tls = protocol is TLS or number in protocol.tls_ports
+        steps = [step for step in protocol.steps if not (is_tls and step.starts_tls)]
+        if protocol is DNS and (zones := self._zones(before)):
+            # A server for its own zones may refuse any other name, which its guard counts.
+            steps = [zones[0]._replace(name=steps[0].name, good=steps[0].good), *zones]
+        address = pages.local_address(self.port)
+        return Exchange(address, number, steps, protocol.goodbye, protocol.is_udp, is_tls, self.site)
+
+    def _zones(self, before: Look) -> list[Step]:
+        names = [zone for program, zone in before.zones if self.port.program.startswith(program)]
+        return zone_steps([zone for zone in names if _ZONE.fullmatch(zone)][:MAX_ZONES])
+
+
+def choose(look: Look) -> list[Question]:
+    """Return the questions for the ports whose protocol is known, and for the certificates of the pages."""
+    found = [question for question in _known(look) if _is_harmless(question, look)]
+    secure = [page for page in pages.choose(look) if page.url.startswith("https:")]
+    found += [Question(TLS, page.port, page.port.unit, page.site) for page in secure]
+    return found[:MAX_QUESTIONS]
+
+
+def knocks(before: Look, now: Look) -> list[Question]:
+    """Return a connection without a byte for each other port that has no clients, and had none.
+
+    It stays in the port's queue if nobody accepts it. A port with a client is left alone, since some servers drop
+    that client for the next.
+    """
+    known = {question.port.name for question in _known(now)} | {page.port.name for page in pages.choose(now)}
+    found = []
+    for port in now.served.items:
+        traffic = [look.traffic.get(port.name) for look in (before, now)]
+        is_idle = all(one is not None and not one.clients and not one.waiting for one in traffic)
+        if is_idle and port.unit and port.name not in known and port.program not in ("", "systemd", "docker-proxy"):
+            found.append(Question(KNOCK, port, port.unit))
+    return [question for question in found if _is_harmless(question, now)][:MAX_QUESTIONS]
+
+
+def protocol_of(port: Item, look: Look) -> Protocol | None:
+    """Return the protocol that a port is known to speak."""
+    return next((question.protocol for question in _known(look) if question.port == port), None)
+
+
+def _known(look: Look) -> Iterator[Question]:
+    for port in look.served.items:
+        if port.kind != "port":
+            continue
+        program, unit = port.program, port.unit
+        if program == "systemd":
+            unit = look.activated.get(port.name, "")
+            program = unit.removesuffix(".service")
+        # A port that sshd forwards for a login belongs to no service.
+        if not unit and look.has_systemd:
+            continue
+        for protocol in PROTOCOLS:
+            numbers = (*protocol.ports, *protocol.tls_ports)
+            has_port = port.name.startswith("udp/") == protocol.is_udp and (
+                not numbers or int(port.name[4:]) in numbers
+            )
+            if has_port and re.fullmatch(protocol.programs, program):
+                yield Question(protocol, port, unit)
+
+
+def _is_harmless(question: Question, look: Look) -> bool:
+    """Return whether nobody would count the connection against its source; guards trust loopback unless told not to."""
+    is_loopback = pages.local_address(question.port).startswith(("127.", "::1"))
+    if question.protocol.counted_by == "server":
+        return is_loopback
+    is_guarded = any(item.kind == "service" and _GUARDS.fullmatch(item.name) for item in look.served.items)
+    if question.protocol.counted_by == "guard" and is_guarded:
+        return is_loopback and look.trusts_itself
+    return True

@@ -1,0 +1,50 @@
+# shellcheck shell=sh disable=SC2086
+# Print what is needed to ask the servers of a target, and what its databases answer to root over their own sockets.
+# Arguments: --all, or the sockets of the databases that answered before; so a login that is refused is tried once.
+export LC_ALL=C
+cd / || exit
+if [ -d /run/systemd/system ]; then
+    shown=$(timeout 20 systemctl show --state=active -p Id,Listen,Triggers '*.socket') || exit
+    printf '%s\n\n' "$shown" | awk '
+        /^Listen=([^\/@ ]*:)?[0-9]+ \(Stream\)/ { port = $1; sub(/.*[=:]/, "", port); ports[port] = 1 }
+        /^Id=/ { name = substr($0, 4); sub(/\.socket$/, ".service", name) }
+        /^Triggers=[^ @]*\.service$/ { service = substr($0, 10) }
+        $0 == "" { for (port in ports) print "activated\ttcp/" port "\t" (service != "" ? service : name); split("", ports); service = "" }' || exit
+fi
+if grep -rqsiE '^[[:space:]]*ignoreself[[:space:]]*[=:][[:space:]]*(false|no|off|0)' /etc/fail2ban; then printf 'guard\tdistrusts_itself\n'; fi
+runs() { grep -qsx "$1" /proc/[0-9]*/comm; }
+zones() { awk -v program="$1" '{ sub(/\.$/, "", $1) } $1 != "" && $1 !~ /^(localhost|(0|127|255)\.in-addr\.arpa)$/ && ++count <= 20 { print "zone\t" program "\t" $1 }'; }
+if [ "${1:-}" = --all ]; then
+    # A secondary zone may be away for the sake of its primary.
+    if runs named; then timeout 10 named-checkconf -l | awk '$4 == "master" || $4 == "primary"' | zones named; fi
+    if runs pdns_server; then { timeout 10 pdnsutil list-all-zones native; timeout 10 pdnsutil list-all-zones primary; } | zones pdns_server; fi
+    if runs knotd; then timeout 10 knotc zone-status +role | sed -n 's/^\[\(.*\)\] role: master.*/\1/p' | zones knotd; fi
+    set -- /run/mysqld/mysqld.sock /var/lib/mysql/mysql.sock /run/postgresql/.s.PGSQL.*[0-9]
+fi
+ask() { # protocol, socket, and a command that prints the name of each step that passes
+    protocol=$1 socket=$2
+    shift 2
+    said=$(timeout 15 "$@" 2>&1 </dev/null)
+    code=$?
+    case $code in 0) problem='' ;; 124 | 143) problem='it gives no answer in time' ;; *) problem="its client ends with exit code $code" ;; esac
+    words=$([ $code = 0 ] || printf '%s' "$said" | tr '\t\n' '  ' | cut -c 1-400)
+    printf 'answer\t%s\t%s\tanswers a query\t%s\t%s\n' "$protocol" "$socket" "$problem" "$words"
+    [ $code != 0 ] || printf '%s\n' "$said" | grep -E '^(accepts writes|has the database .*)$' | tr '\t' ' ' | head -n 40 |
+        while read -r step; do printf 'answer\t%s\t%s\t%.100s\t\t\n' "$protocol" "$socket" "$step"; done
+}
+for socket; do
+    [ -S "$socket" ] || continue
+    case $socket in
+        */.s.PGSQL.*)
+            if ! command -v psql >/dev/null || ! command -v runuser >/dev/null; then continue; fi
+            ask PostgreSQL "$socket" runuser -u postgres -- psql -X -w -A -t -h "${socket%/*}" -p "${socket##*.}" -d postgres -c "
+                SELECT 'accepts writes' WHERE current_setting('transaction_read_only') = 'off'
+                UNION ALL (SELECT 'has the database ' || datname FROM pg_database WHERE datallowconn ORDER BY oid)" ;;
+        *)
+            program=$(command -v mariadb || command -v mysql) || continue
+            ask MySQL "$socket" "$program" --no-defaults --protocol=socket --socket="$socket" -u root -N -B -e "
+                SELECT 'accepts writes' FROM DUAL WHERE @@read_only = 0;
+                SELECT CONCAT('has the database ', schema_name) FROM information_schema.schemata ORDER BY 1" ;;
+    esac
+done
+echo end

@@ -1,0 +1,28 @@
+# shellcheck shell=sh disable=SC2013
+# Print the signs of trouble that need no protocol: the queue and the clients of each port, processes that are stopped,
+# and where the last errors stand in each log file that was written within a day.
+export LC_ALL=C
+cd /proc || exit
+# A connection that nobody has accepted yet has no inode.
+cat net/tcp net/tcp6 2>/dev/null | awk '
+    function hex(digits,    i, sum) {
+        for (i = 1; i <= length(digits); i++) sum = 16 * sum + index("123456789ABCDEF", substr(digits, i, 1))
+        return sum
+    }
+    $4 == "0A" || $4 == "01" { port = $2; sub(/.*:/, "", port); peer = $3; sub(/:.*/, "", peer) }
+    $4 == "0A" { waiting[port] += hex(substr($5, 10)) }
+    $4 == "01" && $10 != 0 && !seen[port, peer]++ { clients[port]++ }
+    END { for (port in waiting) if (++count <= 400) print "traffic\ttcp/" hex(port "") "\t" waiting[port] "\t" clients[port] + 0 }' || exit
+for file in $(grep -s -l -E '\) T [^)]*$' [0-9]*/stat | head -n 50); do
+    sed -n "s|^.*:/system\.slice/\([^/]*\.slice/\)*\([^/]*\.service\).*|stopped	${file%/*}	\2|p" "${file%/*}/cgroup" | head -n 1
+done
+find /var/log -maxdepth 2 -type f -mtime -1 \( -name '*.log' -o -name '*_log' -o -name '*.err' \) ! -name '*access*' -size +0 | head -n 40 |
+    while read -r file; do
+        size=$(stat -c %s "$file") || continue
+        start=$((size > 16000 ? size - 16000 : 0))
+        tail -c "+$((start + 1))" "$file" | head -c 16000 | FILE=$file awk -v at=$start '
+            tolower(substr($0, 1, 500)) ~ /(^|[^a-z_\/=])(error|fatal|refused|denied|crit|emerg)([^a-z_=]|$)|(error|exception): / { ends[++count] = at }
+            { at += length($0) + 1 }
+            END { if (count >= 3) printf "erring\t%s\t%.0f\t%.0f\n", ENVIRON["FILE"], ends[count - 2], ends[count] }'
+    done
+printf 'signs\nend\n'

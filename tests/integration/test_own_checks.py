@@ -1,0 +1,84 @@
+"""The admin's checks in checks.d, under each shell and awk; only root's files are run, so this needs root."""
+
+import os
+import re
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.run import run
+from tests.support.processes import TIME_LIMIT
+from tests.support.shells import SHELLS, path_for
+from tests.support.tree import ROOT
+
+NOBODY = 65534
+
+
+@pytest.fixture
+def checks() -> Iterator[Path]:
+    if os.geteuid() != 0:
+        pytest.skip("only root's checks are run")
+    with tempfile.TemporaryDirectory() as made:
+        (Path(made) / "checks.d").mkdir(mode=0o755)
+        yield Path(made) / "checks.d"
+
+
+def add(folder: Path, name: str, text: str, mode: int = 0o755) -> Path:
+    (folder / name).write_bytes(text.encode())
+    (folder / name).chmod(mode)
+    return folder / name
+
+
+def results(folder: Path, its_shell: list[str]) -> dict[str, tuple[int, str]]:
+    _sh, *arguments = shell.query("plugins", str(folder), seconds=1, max_output=1).argv
+    done = run([*its_shell, *arguments], timeout=TIME_LIMIT, env={"PATH": path_for(its_shell)})
+    *rows, last = done.stdout.decode().splitlines()
+    assert last == "end"
+    return Look(profile_rows=[], rows=rows).plugins
+
+
+@pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
+def test_each_check_gives_its_code_and_first_line_or_why_it_cannot_run(checks: Path, its_shell: list[str]) -> None:
+    add(checks, "good", "#!/bin/sh\necho 'OK - 3 users|users=3'\n")
+    add(checks, "the shop.sh", "#!/bin/sh\nprintf 'CRITICAL\\tno cart\\nend\\n0'; exit 2\n")
+    add(checks, "silent", "#!/bin/sh\nexit 1\n")
+    add(checks, "from-windows", "#!/bin/sh\r\nexit 0\r\n")
+    add(checks, "forgotten", "#!/bin/sh\n", 0o644)
+    add(checks, "open", "#!/bin/sh\n", 0o757)
+    os.chown(add(checks, "foreign", "#!/bin/sh\n"), NOBODY, NOBODY)
+    for name in ("README", "old.dpkg-old", "off.disabled"):
+        add(checks, name, "exit 2\n", 0o644 if name == "README" else 0o755)
+    (checks / "linked").symlink_to("/bin/true")
+    (checks / "dangling").symlink_to("/missing")
+    assert results(checks, its_shell) == {
+        "good": (0, "OK - 3 users"),
+        "the shop.sh": (2, "CRITICAL no cart"),
+        "silent": (1, ""),
+        "linked": (0, ""),
+        "from-windows": (3, "its lines end with CRLF, so its interpreter is not found; save it with LF"),
+        "forgotten": (3, "it is not executable; use 'chmod +x', or end its name with .disabled"),
+        "open": (3, "another user than root may change it or its folder"),
+        "foreign": (3, "another user than root may change it or its folder"),
+        "dangling": (3, "it is a link to a file that is missing"),
+    }
+
+
+def test_nothing_runs_from_a_folder_that_another_user_may_replace(checks: Path) -> None:
+    add(checks, "good", f"#!/bin/sh\ntouch {checks}/ran\n")
+    os.chown(checks.parent, NOBODY, NOBODY)
+    assert results(checks, ["dash"])["good"][0] == 3
+    assert not (checks / "ran").exists()
+
+
+def test_a_missing_folder_has_no_checks(checks: Path) -> None:
+    assert results(checks / "missing", ["dash"]) == {}
+
+
+def test_the_example_of_the_manual_is_critical_without_its_page(checks: Path) -> None:
+    example = re.search(r"(?s)```sh\n(#!/bin/sh\n.*?)```", (ROOT / "docs/health-check.md").read_text())[1]
+    add(checks, "shop", example.replace("127.0.0.1:3000", "127.0.0.1:1"))
+    assert results(checks, ["dash"]) == {"shop": (2, "The shop lists no products.")}
