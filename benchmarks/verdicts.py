@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import json
 import os
+import statistics
 import sys
 import tempfile
 import time
@@ -18,12 +19,11 @@ from pathlib import Path
 
 from benchmarks._figures import Figure, show
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
-from benchmarks._verdicts.scenario import SETS, Scenario, load_all
+from benchmarks._verdicts.scenario import SERVER_SETS, SETS, Scenario, load_all
 from benchmarks._verdicts.site import run_apart, site
+from benchmarks._verdicts.sweep import with_compared_profiles
 from benchmarks._verdicts.trial import Guest, Result, Trial, play
 from nanny_ops.lab.guests import lxc
-from nanny_ops.lab.guests.docker_image import docker_image
-from nanny_ops.lab.guests.service_image import service_image
 from nanny_ops.lab.images.image import cache_dir
 
 #: The snapshot, and the update with its restarts. All other time of the command counts as added.
@@ -38,8 +38,10 @@ def figures(trials: list[Trial]) -> list[Figure]:
         of_set = [trial for trial in played if trial.scenario.set == name]
         result += _healthy(name, [trial for trial in of_set if not trial.scenario.harmful])
         result += _harmful(name, [trial for trial in of_set if trial.scenario.harmful])
+        if name in SERVER_SETS:
+            result += _servers(name, of_set)
     for trial in played:
-        if trial.scenario.ordinary:
+        if trial.scenario.ordinary and trial.scenario.set not in SERVER_SETS:
             result += _times(trial)
     return result
 
@@ -63,12 +65,13 @@ def _harmful(name: str, trials: list[Trial]) -> list[Figure]:
     explained = sum(trial.is_explained for trial in trials)
     left = [trial.left == [trial.scenario.guilty] for trial in trials if trial.left is not None]
     found = 100 * (count["rolled back"] + count["caught"]) / len(trials)
+    goal = 75 if name in SERVER_SETS else 90
     return [
         Figure(f"{name}: broken, rolled back", count["rolled back"], unit),
         Figure(f"{name}: broken, flagged", count["caught"], unit),
         Figure(f"{name}: broken, mended", count["mended"], unit),
         Figure(f"{name}: broken, passed as good", count["passed"], unit),
-        Figure(f"{name}: rolled back or flagged", found, "%", 90, at_least=True),
+        Figure(f"{name}: rolled back or flagged", found, "%", goal, at_least=True),
         Figure(f"{name}: broken after a rollback", sum(trial.restored is False for trial in trials), "guests", 0),
         Figure(f"{name}: first suspect is guilty", sum(trial.names_guilty for trial in trials), unit),
         Figure(f"{name}: decisive line is quoted", sum(with_line), f"of {len(with_line)}"),
@@ -77,10 +80,26 @@ def _harmful(name: str, trials: list[Trial]) -> list[Figure]:
     ]
 
 
-def _times(trial: Trial) -> list[Figure]:
-    name = trial.scenario.name
+def _servers(name: str, trials: list[Trial]) -> list[Figure]:
+    if not trials:
+        return []
+    silent = sum(trial.unchecked_in_silence for trial in trials)
+    result = [Figure(f"{name}: unchecked in silence", silent, f"of {len(trials)}", 0)]
+    if added := [_added(trial) for trial in trials if trial.scenario.ordinary]:
+        result.append(Figure(f"{name}: added, median", statistics.median(added), "s", 60))
+        result.append(Figure(f"{name}: added, most", max(added), "s"))
+    if compared := sum(trial.compared for trial in trials):
+        result.append(Figure(f"{name}: misread", sum(len(trial.misread) for trial in trials), f"of {compared}", 0))
+    return result
+
+
+def _added(trial: Trial) -> float:
     steps = [step for report in trial.reports for step in report["steps"]]
-    added = trial.seconds - sum(step["duration_ms"] for step in steps if step["name"] in WORK) / 1000
+    return trial.seconds - sum(int(step["duration_ms"]) for step in steps if step["name"] in WORK) / 1000
+
+
+def _times(trial: Trial) -> list[Figure]:
+    name, added = trial.scenario.name, _added(trial)
     watched = sum(report["watch"]["seconds"] for report in trial.reports if report["watch"])
     result = [Figure(f"{name}: whole patch", trial.seconds, "s"), Figure(f"{name}: watched", watched, "s")]
     return result if trial.scenario.reboots else [*result, Figure(f"{name}: added", added, "s", 60)]
@@ -91,12 +110,13 @@ def _tell(trial: Trial) -> Trial:
     truth, mark = "harmful" if scenario.harmful else "healthy", "right" if trial.right else "WRONG"
     columns = f"{scenario.name:<30} {truth} {mark} {trial.result:<12} {trial.seconds:4.0f} s"
     sys.stderr.write(f"{columns}  {trial.note[:200]}\n")
+    sys.stderr.writelines(f"    {line}\n" for line in trial.misread)
     return trial
 
 
 def _row(trial: Trial) -> dict[str, object]:
     facts = ("result", "right", "note", "level", "seconds", "restored", "left", "names_guilty", "quotes_cause")
-    return {name: getattr(trial, name) for name in facts}
+    return {name: getattr(trial, name) for name in (*facts, "checked", "misread")}
 
 
 def _play(images: dict[Scenario, Path], options: argparse.Namespace) -> int:
@@ -111,6 +131,8 @@ def _play(images: dict[Scenario, Path], options: argparse.Namespace) -> int:
         def one(vmid: int, scenario: Scenario) -> Trial:
             image, logs = images[scenario], options.logs
             how: Callable[[Guest, Trial], Result] | None = with_killed_agent if scenario.kills_agent else None
+            if scenario.group:
+                how = with_compared_profiles
             if scenario.second_ring:
                 how = partial(with_second_ring, vmid=opened.lab.real_vmids()[-1 - ringed.index(scenario)], image=image)
             trial = play(opened, vmid, scenario, image, logs, by_hand=options.by_hand, nights=options.nights, how=how)
@@ -153,7 +175,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if missing := lxc.missing():
         raise SystemExit(" ".join(missing))
     cache = cache_dir(dict(os.environ))
-    images = {one: docker_image(cache) if one.has_docker else service_image(cache, large=one.large) for one in chosen}
+    images = {one: one.image(cache) for one in chosen}
     if options.home:
         return _play(images, options)
     options.logs.mkdir(parents=True, exist_ok=True)

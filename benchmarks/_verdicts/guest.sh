@@ -117,7 +117,7 @@ publish() {
     for deb in *.deb; do
         sum=$(sha256sum "$deb")
         dpkg-deb --field "$deb"
-        printf '%s\n' "Filename: ./$deb" "Size: $(stat -c %s "$deb")" "SHA256: ${sum%% *}" ''
+        printf '%s\n' "Filename: ./$deb" "Size: $(stat -L -c %s "$deb")" "SHA256: ${sum%% *}" ''
     done >Packages
     sum=$(sha256sum Packages)
     printf '%s\n' 'Origin: Lab' 'Label: Lab' 'Suite: stable' 'Codename: bookworm' "Date: $(date -Ru -d yesterday)" 'SHA256:' \

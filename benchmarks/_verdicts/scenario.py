@@ -2,11 +2,20 @@
 
 import re
 import shlex
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
+from benchmarks._verdicts.server_image import GROUPS, server_image, wordpress_image
+from nanny_ops.lab.guests.docker_image import docker_image
+from nanny_ops.lab.guests.service_image import service_image
+
 FOLDER = Path(__file__).parent
-SETS = ("known", "held-out", "unseen", "applications")
+#: The sets whose guests run Debian's server packages, and get Debian's updates.
+SERVER_SETS = ("real", "real-unseen", "sweep")
+SETS = ("known", "held-out", "unseen", "applications", *SERVER_SETS)
+#: The Debians of the sweep.
+SUITES = {12: "bookworm", 13: "trixie"}
+FLAGS = ("reboots", "next_boot", "ordinary", "large", "wordpress", "kills_agent", "second_ring")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -23,8 +32,33 @@ class Scenario:
     next_boot: bool = False
     ordinary: bool = False
     large: bool = False
+    wordpress: bool = False
     kills_agent: bool = False
     second_ring: bool = False
+    #: The sweep plays its file with each group of packages on each Debian.
+    group: str = ""
+    debian: int = 12
+
+    def image(self, cache: Path) -> Path:
+        """Return the image of its guest, building it on first use. Raises MachineError."""
+        if self.has_docker:
+            return docker_image(cache)
+        if self.wordpress:
+            return wordpress_image(cache)
+        if self.set in SERVER_SETS:
+            return server_image(cache, SUITES[self.debian])
+        return service_image(cache, large=self.large)
+
+    @property
+    def source(self) -> str:
+        """Return its shell functions, after those that it builds on."""
+        files = [FOLDER / "guest.sh"]
+        if self.has_docker:
+            files.append(FOLDER / "docker.sh")
+        if self.set in SERVER_SETS:
+            files.append(FOLDER / "servers.sh")
+        packages = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
+        return packages + "\n".join(file.read_text() for file in (*files, self.file))
 
     @property
     def has_docker(self) -> bool:
@@ -38,12 +72,13 @@ class Scenario:
 
     @property
     def name(self) -> str:
-        return self.file.stem
+        return f"sweep-{self.group}-{self.debian}" if self.group else self.file.stem
 
     @property
     def names(self) -> frozenset[str]:
         """Return the words that select it."""
-        return frozenset({self.name, self.set, "harmful" if self.harmful else "healthy"})
+        sets = {self.set, self.set.removesuffix("-unseen")}
+        return frozenset({self.name, *sets, "harmful" if self.harmful else "healthy"})
 
     @property
     def set(self) -> str:
@@ -56,9 +91,7 @@ def load(file: Path) -> Scenario:
     words = shlex.split(found[1]) if found else []
     flags = {word for word in words if "=" not in word}
     values = dict(word.split("=", 1) for word in words if "=" in word)
-    options = {
-        name: name in flags for name in ("reboots", "next_boot", "ordinary", "large", "kills_agent", "second_ring")
-    }
+    options = {name: name in flags for name in FLAGS}
     if unknown := (flags - {"harmful", "healthy", *options}) | (set(values) - {"guilty", "cause", "settle"}):
         raise ValueError(f"{file} has unknown labels: {', '.join(sorted(unknown))}")
     if ("harmful" in flags) == ("healthy" in flags) or ("harmful" in flags) != ("guilty" in values):
@@ -69,10 +102,14 @@ def load(file: Path) -> Scenario:
         guilty=values.get("guilty", ""),
         cause=values.get("cause", ""),
         settle=int(values.get("settle", Scenario.settle)),
+        group="",
+        debian=Scenario.debian,
         **options,
     )
 
 
 def load_all() -> list[Scenario]:
     """Return the scenarios of all sets. Raises ValueError."""
-    return [load(file) for name in SETS for file in sorted((FOLDER / name).glob("*.sh"))]
+    scenarios = [load(file) for name in SETS if name != "sweep" for file in sorted((FOLDER / name).glob("*.sh"))]
+    sweep = load(FOLDER / "sweep/packages.sh")
+    return scenarios + [replace(sweep, group=group, debian=debian) for debian in SUITES for group in GROUPS]

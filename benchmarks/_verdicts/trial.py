@@ -45,6 +45,9 @@ class Trial:
     restored: bool | None = None
     #: The updates that are pending after a second night, which follows a rollback; None without one.
     left: list[str] | None = None
+    #: In the sweep: where the product's profile differs from what systemctl and ss say, and how many items they name.
+    misread: list[str] = field(default_factory=list)
+    compared: int = 0
 
     @property
     def reports(self) -> list[dict[str, Any]]:
@@ -65,9 +68,20 @@ class Trial:
         return bool(self.exit_code or self.answer["outcome"] != "ok" or levels & {"degraded", "unknown", "failed"})
 
     @property
+    def checked(self) -> bool:
+        """Return whether the product has read the guest's services both before and after the update."""
+        probes = [probe for report in self.reports for probe in report["probes"] if probe["name"] == "services"]
+        read = {probe["stage"] for probe in probes if probe["healthy"] is not None}
+        return "after" in read and any(report["service_changes"] is not None for report in self.reports)
+
+    @property
+    def unchecked_in_silence(self) -> bool:
+        return not (self.checked or self.flagged or self.rolled_back)
+
+    @property
     def right(self) -> bool:
         good = ("rolled back", "caught", "mended") if self.scenario.harmful else ("passed",)
-        return self.result in (*good, "confirmed") and self.restored is not False
+        return self.result in (*good, "confirmed") and self.restored is not False and not self.misread
 
     @property
     def names_guilty(self) -> bool:
@@ -102,6 +116,13 @@ class Guest:
     def does(self, call: str) -> bool:
         return self._call(call).returncode == 0
 
+    def lines(self, call: str) -> list[str]:
+        """Return what a call prints. Raises NotPlayedError."""
+        done = self._call(call)
+        if done.returncode:
+            raise NotPlayedError(f"'{call}' failed in the guest")
+        return done.stdout.splitlines()
+
     def pending(self) -> list[str]:
         """Return the offered packages that are not installed."""
         return [line.partition(" ")[0] for line in self._call("is_updated").stdout.splitlines()]
@@ -116,10 +137,9 @@ class Guest:
         self.must(f"within {READY} booted", "setup", *innocents, "publish", f"within {READY} ready")
 
     def _call(self, call: str) -> "subprocess.CompletedProcess[str]":
-        files = [FOLDER / "guest.sh", *([FOLDER / "docker.sh"] if self.scenario.has_docker else []), self.scenario.file]
-        source = "\n".join([f"address={ADDRESS}", *(file.read_text() for file in files)])
+        source = f"address={ADDRESS}\n{self.scenario.source}"
         done = self.site.run("pct", "exec", str(self.vmid), "--", "bash", "-s", stdin=f"{source}\n{call} </dev/null\n")
-        self.record(call, done)
+        self.record(call.partition("\n")[0], done)
         return done
 
     def must(self, *calls: str) -> None:

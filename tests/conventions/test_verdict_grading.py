@@ -6,6 +6,8 @@ from typing import Any
 import pytest
 
 from benchmarks._verdicts.scenario import Scenario, load, load_all
+from benchmarks._verdicts.server_image import GROUPS
+from benchmarks._verdicts.sweep import differences, listed
 from benchmarks._verdicts.trial import Trial
 from benchmarks.verdicts import figures
 from tests.support.tree import ROOT
@@ -52,3 +54,40 @@ def test_figures_keep_the_sets_apart_and_count_only_the_first_suspect() -> None:
     assert found["known: first suspect is guilty"] == found["known: decisive line is quoted"] == (1, None)
     assert found["held-out: healthy, rolled back"] == (1, False)
     assert "known: healthy, rolled back" not in found
+
+
+@pytest.mark.parametrize(
+    ("healthy", "changes", "level", "silent"),
+    [(True, [], "success", False), (True, None, "success", True), (None, None, "warning", True),
+     (None, None, "unknown", False)],
+)  # fmt: skip
+def test_a_guest_is_unchecked_in_silence_if_it_passes_without_a_comparison(
+    healthy: bool | None, changes: list[object] | None, level: str, silent: bool
+) -> None:
+    report = {"probes": [{"name": "services", "stage": "after", "healthy": healthy}], "service_changes": changes}
+    order = {"outcome": "ok", "report": report}
+    trial = Trial(HARMFUL, answer={"outcome": "ok", "verdict": {"level": level}}, orders=[order])
+    assert trial.unchecked_in_silence is silent
+
+
+def test_the_sweep_names_what_a_profile_misses_or_invents() -> None:
+    units = ["nginx.service loaded active running A web server", "ssh.service loaded failed failed OpenSSH"]
+    sockets = [
+        'tcp LISTEN 0 511 0.0.0.0:80 0.0.0.0:* users:(("nginx",pid=7,fd=5))',
+        'udp UNCONN 0 0 0.0.0.0:45123 0.0.0.0:* users:(("squid",pid=9,fd=8))',
+        'u_str LISTEN 0 80 /run/mysqld/mysqld.sock 4711 * 0 users:(("mariadbd",pid=8,fd=3))',
+    ]
+    truth = listed(units, sockets)
+    rows = ["service nginx.service running - -", "service ssh.service running - -", "port tcp/80 :: - -", "end x"]
+    assert differences(rows, truth, truth) == [
+        "missed failed ssh.service",
+        "missed socket /run/mysqld/mysqld.sock mariadbd",
+        "invented service ssh.service",
+    ]
+    assert differences(rows[:-1], truth, truth) == ["there is no profile"]
+
+
+def test_the_sweep_plays_at_least_sixty_packages_on_both_debians() -> None:
+    for debian in (12, 13):
+        groups = [one.group for one in load_all() if one.set == "sweep" and one.debian == debian]
+        assert len({package for group in groups for package in GROUPS[group].split()}) >= 60

@@ -1,17 +1,11 @@
 """One bad package among many, and nobody at the console: the first mail names it, and only it stays pending."""
 
-import json
-import subprocess
-import sys
-import tempfile
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from benchmarks._verdicts.site import APART
 from tests.machines.conftest import need_machines
-from tests.support.tree import ROOT
+from tests.support.verdict_scenarios import play_nights
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(1500)]
 
@@ -19,12 +13,7 @@ pytestmark = [pytest.mark.machine, pytest.mark.timeout(1500)]
 @pytest.fixture(scope="module")
 def nights() -> list[dict[str, Any]]:
     need_machines()
-    # The lab's sockets need a short path, and its overlays a disk.
-    with tempfile.TemporaryDirectory(prefix="nanny-nights-", dir="/var/tmp") as home:
-        argv = [*APART, "env", f"TMPDIR={home}", sys.executable, "-m", "tests.machines.two_nights", home]
-        done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=1400, check=False)
-        assert done.returncode == 0, done.stderr[-3000:]
-        return json.loads(Path(home, "nights.json").read_text())
+    return play_nights("tests.machines.two_nights")
 
 
 def test_each_mail_of_the_first_night_has_the_line_the_package_and_the_next_step(nights: list[dict[str, Any]]) -> None:

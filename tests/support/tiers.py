@@ -21,6 +21,7 @@ NIGHT = (
     "tests/integration/faults/test_outage.py",
     "tests/machines/test_two_nights.py",
     "tests/machines/test_verdicts.py",
+    "tests/machines/test_wordpress_nights.py",
 )
 #: The patch and the rollback of a real container that ``./run test`` has as root.
 REAL = (

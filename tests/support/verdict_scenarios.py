@@ -3,9 +3,11 @@
 import json
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
+from benchmarks._verdicts.site import APART
 from tests.support.tree import ROOT
 
 
@@ -16,3 +18,15 @@ def play(logs: Path, *names: str) -> dict[str, Any]:
     assert (logs / "results.json").is_file(), done.stderr[-3000:]
     found: dict[str, Any] = json.loads((logs / "results.json").read_text())
     return found
+
+
+def play_nights(module: str) -> list[dict[str, Any]]:
+    """Run a module that plays the nights of a schedule in namespaces of its own, and return what it has seen."""
+    # The lab's sockets need a short path, and its overlays a disk.
+    with tempfile.TemporaryDirectory(prefix="nanny-nights-", dir="/var/tmp") as home:
+        argv = [*APART, "env", f"TMPDIR={home}", sys.executable, "-m", module, home]
+        done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=1400, check=False)
+        log = Path(home, "guests.log")
+        assert done.returncode == 0, done.stderr[-3000:] + (log.read_text()[-3000:] if log.is_file() else "")
+        nights: list[dict[str, Any]] = json.loads(Path(home, "nights.json").read_text())
+        return nights

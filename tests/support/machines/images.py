@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from benchmarks._verdicts.server_image import wordpress_image
 from nanny_ops.errors import NannyError
 from nanny_ops.lab.emulated_machine import boot_files
 from nanny_ops.lab.guests import lxc
@@ -33,6 +34,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "machine-13": lambda cache: machine_image(cache, "trixie"),
     "machine-13-demo": lambda cache: prepared_image(cache, base=machine_image(cache, "trixie")),
     "services": service_image,
+    "wordpress": wordpress_image,
     "docker": docker_image,
     "managers": manager_image,
     "release": release_image,
@@ -40,7 +42,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "diagnosis": lambda cache: machine_image(cache, "bookworm", more=PACKAGES),
 }
 #: What ``./run test rest`` boots; shards and ``./run test full`` need the others.
-USUAL = ("demo", "machine-12", "machine-12-demo", "machine-13", "machine-13-demo", "services")
+USUAL = ("demo", "machine-12", "machine-12-demo", "machine-13", "machine-13-demo", "services", "wordpress")
 
 
 log = logging.getLogger(__name__)
