@@ -2,10 +2,13 @@
 
 from importlib import import_module
 
+import pytest
+
 from tests.support.tree import ROOT
 
 
 def test_every_benchmark_can_be_imported() -> None:
+    pytest.importorskip("playwright", reason="some benchmarks need Playwright, which ./run setup installs")
     names = [path.stem for path in (ROOT / "benchmarks").glob("[!_]*.py")]
     assert len(names) > 20
     assert all(callable(import_module(f"benchmarks.{name}").main) for name in names)

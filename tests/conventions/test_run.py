@@ -100,7 +100,7 @@ def test_the_quick_lock_has_every_library_that_the_quick_tests_import() -> None:
     """CI has all libraries, so it would not notice that a new user lacks one."""
     files = {file for folder in durations.UNITS for file in (ROOT / folder).rglob("*.py")}
     files |= {ROOT / "tests/conftest.py", ROOT / "tests/e2e/conftest.py", event_source.SOURCE}
-    files |= {ROOT / durations.file_of(test) for test in REAL}
+    files |= {ROOT / durations.file_of(test) for test in REAL} | {ROOT / "tests/support/machines/images.py"}
     locked = {canonicalize_name(line.partition("==")[0]) for line in _locked("quick")}
     owners = importlib.metadata.packages_distributions()
     libraries = _libraries_of(files)

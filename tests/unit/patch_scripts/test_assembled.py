@@ -1,6 +1,5 @@
 """Scripts travel as one file each, and do the same in pieces and in one."""
 
-import shutil
 import stat
 
 import pytest
@@ -9,6 +8,7 @@ from nanny_ops.machine.run import run
 from nanny_ops.patch_scripts import assembled as module
 from nanny_ops.patch_scripts.assembled import FOLDER, LINE, assembled, scripts
 from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 
 
 @pytest.mark.parametrize("script", scripts())
@@ -22,8 +22,7 @@ def test_assembled_script_sources_no_other_file(script):
 @pytest.mark.parametrize("script", scripts())
 @pytest.mark.parametrize("shell", ["dash", "busybox", "bash"])
 def test_every_shell_can_read_every_script(script, shell, tmp_path):
-    program = shutil.which(shell)
-    assert program is not None, f"install {shell}"
+    program = need_program(shell)
     (tmp_path / script).write_bytes(assembled(script))
     argv = [program, "ash"] if shell == "busybox" else [program]
     for words in (["-n", str(tmp_path / script)], [str(tmp_path / script), "--no-such-option"]):

@@ -15,6 +15,7 @@ from nanny_ops.errors import Conflict, NotConfigured
 from nanny_ops.protocol.team import TeamKey
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 
 UNSET = Settings()
 
@@ -33,7 +34,7 @@ def site(database: Database) -> Database:
 
 def keygen(*arguments: str | Path) -> str:
     return subprocess.run(
-        ["ssh-keygen", *arguments], check=True, capture_output=True, text=True, timeout=TIME_LIMIT
+        [need_program("ssh-keygen"), *arguments], check=True, capture_output=True, text=True, timeout=TIME_LIMIT
     ).stdout
 
 

@@ -10,6 +10,7 @@ import pytest
 from nanny_ops.control.playbooks.folder import Folder, Folders, Order, RunResult, write_plain_copies
 from nanny_ops.protocol.playbook_run import RunOutcome
 from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 from tests.support.saved_file import SAVES
 
 ORDER = Order(run_id="run-1", playbook="/x/facts.yml", check=True, timeout=60, memory=512, forks=2)
@@ -71,6 +72,7 @@ def test_home_id_is_stable_and_its_lock_is_exclusive(tmp_path: Path) -> None:
 @pytest.mark.parametrize("save", ["notepad", "utf-16", "no last line end", "windows"])
 def test_ssh_reads_a_key_however_it_was_saved(tmp_path: Path, save: str) -> None:
     key = tmp_path / "id"
+    need_program("ssh-keygen")
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True, timeout=TIME_LIMIT)
     key.write_bytes(SAVES[save](key.read_text()))
     copied = Path(write_plain_copies({"ssh_key_file": str(key)}, tmp_path)["ssh_key_file"])

@@ -10,6 +10,7 @@ from nanny_ops.control.scripts.signing import FILE, is_genuine, load_signer
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.signature import decode, key_id
 from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 
 
 def test_signing_key_is_created_once_with_mode_0600(tmp_path: Path) -> None:
@@ -40,7 +41,7 @@ def test_corrupt_signing_key_raises_and_is_not_replaced(tmp_path: Path, content:
 
 
 def test_a_key_of_another_kind_is_refused(tmp_path: Path) -> None:
-    make = ["openssl", "genpkey", "-algorithm", "X25519", "-out", tmp_path / FILE]
+    make = [need_program("openssl"), "genpkey", "-algorithm", "X25519", "-out", tmp_path / FILE]
     subprocess.run(make, check=True, timeout=TIME_LIMIT, capture_output=True)
     with pytest.raises(SettingsError, match="not an Ed25519"):
         load_signer(tmp_path)

@@ -7,6 +7,7 @@ import pytest
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.containment import machine_network
 from nanny_ops.lab.containment.machine_network import MANY, NETWORKS, free_network, network_of
+from tests.support.programs import need_program
 
 
 def test_a_network_has_this_host_first_and_then_the_machines() -> None:
@@ -29,4 +30,5 @@ def test_a_taken_network_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 def test_the_networks_of_this_host_are_read() -> None:
+    need_program("ip")
     assert IPv4Network("127.0.0.0/8") in machine_network.taken()
