@@ -66,6 +66,13 @@ SHARDS = (
         commands=("molecule upgrade_from_previous",),
     ),
     Shard(
+        "servers",
+        covers=(*_source("machine/procedure/health", "patch_scripts/profile.sh"), "benchmarks/_verdicts/server*"),
+        files=_tests("machines", "real_servers"),
+        images=("servers",),
+        processes=1,
+    ),
+    Shard(
         "packages",
         covers=(*_BUILD, *_AGENT, *_source("machine/jobs", "machine/proxmox")),
         files=(

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from benchmarks._verdicts.server_image import wordpress_image
+from benchmarks._verdicts.server_image import server_image, wordpress_image
 from nanny_ops.errors import NannyError
 from nanny_ops.lab.emulated_machine import boot_files
 from nanny_ops.lab.guests import lxc
@@ -35,6 +35,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "machine-13-demo": lambda cache: prepared_image(cache, base=machine_image(cache, "trixie")),
     "services": service_image,
     "wordpress": wordpress_image,
+    "servers": server_image,
     "docker": docker_image,
     "managers": manager_image,
     "release": release_image,

@@ -26,8 +26,11 @@ ask() { # protocol, socket, and a command that prints the name of each step that
     shift 2
     said=$(timeout 15 "$@" 2>&1 </dev/null)
     code=$?
-    case $code in 0) problem='' ;; 124 | 143) problem='it gives no answer in time' ;; *) problem="its client ends with exit code $code" ;; esac
-    words=$([ $code = 0 ] || printf '%s' "$said" | tr '\t\n' '  ' | cut -c 1-400)
+    case $code in
+        0) problem='' words='' ;;
+        124 | 143) problem='it gives no answer in time' words='' ;;
+        *) problem="its client ends with exit code $code" words=$(printf '%s' "$said" | tr '\t\n' '  ' | cut -c 1-400) ;;
+    esac
     printf 'answer\t%s\t%s\tanswers a query\t%s\t%s\n' "$protocol" "$socket" "$problem" "$words"
     [ $code != 0 ] || printf '%s\n' "$said" | grep -E '^(accepts writes|has the database .*)$' | tr '\t' ' ' | head -n 40 |
         while read -r step; do printf 'answer\t%s\t%s\t%.100s\t\t\n' "$protocol" "$socket" "$step"; done
