@@ -14,6 +14,7 @@ import pytest
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.protocol.installed import InstalledPackage
 from tests.e2e.foreign import MANAGERS, Foreign, Manager
+from tests.support import shells
 from tests.support.containers import need_real_containers
 from tests.support.machines.manager_image import manager_image
 from tests.support.machines.sample_packages import INSTALLED, OFFERED, SamplePackage
@@ -109,6 +110,17 @@ def test_a_dry_run_lists_everything_and_changes_nothing(make: Make, manager: Man
         foreign.shell("rm -r /srv/rpm/repodata; createrepo_c -q --general-compress-type=gz /srv/rpm")
         said = foreign.patch("--dry-run")
     assert all((one["size"] or 0) > 300 for one in said.packages), said.packages
+
+
+@EACH
+@pytest.mark.parametrize("shell", shells.SHELLS, ids=lambda shell: shell[0])
+def test_each_shell_and_awk_lists_and_installs_the_same(make: Make, manager: Manager, shell: list[str]) -> None:
+    foreign = make(manager)
+    foreign.shell_words = "sh"
+    with shells.lent(foreign.container.rootfs, shell):
+        for options in (["--dry-run", "--inventory=none"], ["--restart-services"]):
+            said = foreign.patch(*options)
+            assert (said.code, said.changes) == (0, ALL), said.stdout
 
 
 @EACH

@@ -1,9 +1,10 @@
-"""Steps in a real container that has only a loopback interface, with coreutils and with BusyBox."""
+"""Steps in a real container that has only a loopback interface, with mawk, with gawk and with BusyBox."""
 
 import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.diagnosis import CommandResult, Scope
 from tests.e2e.site import until
 from tests.support.processes import TIME_LIMIT
+from tests.support.shells import lent
 from tests.support.steps import CONTAINER, step
 
 pytestmark = pytest.mark.lxc
@@ -40,7 +42,7 @@ server.sendto(query[:2] + b"\\x81\\x83" + query[4:], client)
 """
 
 
-@pytest.fixture(scope="module", params=["coreutils", "busybox"])
+@pytest.fixture(scope="module", params=["coreutils", "gawk", "busybox"])
 def lab(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     if missing := lxc.missing():
         pytest.skip(" ".join(missing))
@@ -48,7 +50,8 @@ def lab(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
         if request.param == "busybox":
             shutil.copy("/bin/busybox", made.guest(101).rootfs / "busybox")
             inside(made, "/busybox --install -s /usr/local/sbin; ln -s /bin/false /usr/local/sbin/perl")
-        yield made
+        with lent(made.guest(101).rootfs, ["bash"]) if request.param == "gawk" else nullcontext():
+            yield made
 
 
 def inside(lab: Lab, script: str) -> str:

@@ -10,6 +10,7 @@ from nanny_ops.protocol.application import ImageDigest
 from nanny_ops.protocol.prune import Doomed
 from tests.integration.applications.patching import REGISTRY, STAYS, Node, compose, report, service, whys
 from tests.support.docker_lab import DockerGuest
+from tests.support.shells import lent
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
 #: For tests that are not about the verdict.
@@ -51,6 +52,21 @@ def test_only_what_ran_and_has_changed_is_recreated_and_nothing_raises_an_alarm(
     assert [step.name for step in report(result).steps][2:4] == ["pull", "protect"]
     again = node.patch(plan=UNWATCHED)
     assert (again.outcome, whys(again)["app"], node.containers()) == ("nothing_to_do", "current", after)
+
+
+@pytest.mark.parametrize("shell", [["bash"], ["busybox"]], ids=lambda shell: shell[0])
+def test_an_image_is_updated_and_watched_with_each_other_shell_and_awk(
+    guest: DockerGuest, node: Node, shell: list[str]
+) -> None:
+    push(guest, "1", "app")
+    guest.up("shop", compose(service("app")))
+    push(guest, "2", "app")
+    with lent(guest.root, shell):
+        result = node.patch()
+    assert result.outcome == "ok", result.reason
+    assert node.log("shop-app-1") == "app 2"
+    assert report(result).watch.result == "healthy"
+    assert "container:shop-app-1" in report(result).watch.only_running
 
 
 def test_a_migration_runs_with_its_new_image_before_the_service_that_waits_for_it(
