@@ -1,21 +1,16 @@
 """The agent's periodic tasks."""
 
 import asyncio
+import contextlib
 import logging
-import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from random import random
 from typing import Protocol
-
-from apscheduler.schedulers.asyncio import AsyncIOScheduler
-from apscheduler.triggers.interval import IntervalTrigger
 
 log = logging.getLogger(__name__)
 #: Maximum jitter of a tick in seconds, so that agents do not all send at the same time.
 JITTER = 2
-#: Seconds between clock checks, and the smallest jump in seconds that causes rescheduling.
-CLOCK_CHECK, JUMP = 10.0, 30.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,68 +37,46 @@ class Ticking(Protocol):
 
 
 class Scheduler:
-    """Runs ticks; a tick never overlaps itself, and missed runs are coalesced.
+    """Runs each tick in a task of its own; a tick never overlaps itself, and runs that it misses are left out.
 
-    Ticks are scheduled by the system clock, so setting it back would pause them until it catches up. After a jump in
-    either direction, all are rescheduled.
+    The waits follow the event loop's monotonic clock, so setting the system clock neither pauses nor hastens a tick.
     """
 
-    def __init__(
-        self,
-        ticks: list[Tick],
-        *,
-        now: Callable[[], datetime] = lambda: datetime.now(UTC),
-        monotonic: Callable[[], float] = time.monotonic,
-    ) -> None:
+    def __init__(self, ticks: list[Tick], *, random: Callable[[], float] = random) -> None:
         """Store the ticks; nothing runs before :meth:`start`."""
-        self._scheduler = AsyncIOScheduler(timezone=UTC)
-        self._now, self._monotonic = now, monotonic
-        self._offset = self._drift()
-        self._watching: asyncio.Task[None] | None = None
-        for tick in ticks:
-            trigger = IntervalTrigger(seconds=tick.seconds, timezone=UTC, jitter=min(JITTER, tick.seconds / 10))
-            first = {"next_run_time": now()} if tick.at_once else {}
-            self._scheduler.add_job(
-                tick.run,
-                trigger,
-                id=tick.name,
-                coalesce=True,
-                max_instances=1,
-                misfire_grace_time=max(1, tick.seconds),
-                **first,
-            )
+        self._ticks = ticks
+        self._random = random
+        self._asked = {tick.name: asyncio.Event() for tick in ticks}
+        self._tasks: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
         """Start running ticks; needs a running event loop."""
-        self._scheduler.start()
-        self._watching = asyncio.create_task(self._watch(), name="clock")
+        self._tasks = [asyncio.create_task(self._repeat(tick), name=f"tick-{tick.name}") for tick in self._ticks]
 
     def stop(self) -> None:
         """Stop ticking; a tick under way is cancelled."""
-        if self._watching is not None:
-            self._watching.cancel()
-        if self._scheduler.running:
-            self._scheduler.shutdown(wait=False)
+        for task in self._tasks:
+            task.cancel()
 
     def run_now(self, name: str) -> None:
-        """Run a tick now instead of at its time."""
-        self._scheduler.modify_job(name, next_run_time=self._now())
+        """Run a tick now instead of at its time; one that is under way runs again when it has ended."""
+        self._asked[name].set()
 
-    def check_clock(self) -> bool:
-        """Reschedule all ticks if the clock has jumped since the last check; return whether it has."""
-        drift = self._drift()
-        jump, self._offset = drift - self._offset, drift
-        if abs(jump) < JUMP:
-            return False
-        log.warning("event=clock_jumped seconds=%.0f", jump)
-        for job in self._scheduler.get_jobs():
-            job.modify(next_run_time=self._now() + job.trigger.interval)
-        return True
-
-    def _drift(self) -> float:
-        return self._now().timestamp() - self._monotonic()
-
-    async def _watch(self) -> None:
+    async def _repeat(self, tick: Tick) -> None:
+        clock = asyncio.get_running_loop().time
+        asked = self._asked[tick.name]
+        wait = 0.0 if tick.at_once else tick.seconds + self._jitter(tick)
         while True:
-            await asyncio.sleep(CLOCK_CHECK)
-            self.check_clock()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(wait):
+                    await asked.wait()
+            asked.clear()
+            began = clock()
+            # In this way only a cancellation of this task ends the loop, and none that arises within the tick.
+            (error,) = await asyncio.gather(tick.run(), return_exceptions=True)
+            if error is not None:
+                log.error("event=tick_failed tick=%s", tick.name, exc_info=error)
+            wait = tick.seconds - (clock() - began) % tick.seconds + self._jitter(tick)
+
+    def _jitter(self, tick: Tick) -> float:
+        return self._random() * min(JITTER, tick.seconds / 10)

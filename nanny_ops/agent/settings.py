@@ -4,7 +4,6 @@ import ipaddress
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
@@ -165,6 +164,8 @@ def static_token(settings: Settings) -> str:
 
 def suggest(word: str, known: Iterable[str]) -> str:
     """Return a "did you mean" suffix with the known word closest to ``word``."""
+    from difflib import get_close_matches  # the daemon does not need it in its memory
+
     matches = get_close_matches(word, list(known), n=1, cutoff=0.5)
     return f"; did you mean '{matches[0]}'?" if matches else "."
 

@@ -32,7 +32,13 @@ def test_agent_imports_no_heavy_modules(module: str) -> None:
 
 
 def test_the_helper_loads_nothing_that_talks_to_a_network_or_reads_metrics() -> None:
-    assert _loaded("nanny_ops.helper.app") & {"proxmoxer", "requests", "httpx", "urllib3", "psutil", "asyncio"} == set()
+    unwanted = {"proxmoxer", "requests", "httpx", "urllib3", "psutil", "asyncio", "email"}
+    assert _loaded("nanny_ops.helper.app") & unwanted == set()
+
+
+@pytest.mark.parametrize("module", ["nanny_ops.cli.node.main", "nanny_ops.helper.app"])
+def test_what_only_an_update_or_a_typing_error_needs_is_not_loaded(module: str) -> None:
+    assert _loaded(module) & {"apscheduler", "difflib", "multiprocessing", "tarfile"} == set()
 
 
 def test_import_check_detects_a_heavy_module() -> None:

@@ -9,10 +9,10 @@ import re
 import shutil
 import stat
 import sys
-import tarfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING
 
 from nanny_ops.errors import MachineError, VerbRefused
 from nanny_ops.machine.interface.update_verbs import StageUpdate, TryUpdate, UpdatePhase, UpdateTried
@@ -35,6 +35,9 @@ from nanny_ops.protocol.release import (
 )
 from nanny_ops.protocol.signature import KEY_SIZE, SIGNATURE_SIZE, decode, release_message
 from nanny_ops.protocol.text.plural import counted
+
+if TYPE_CHECKING:
+    from tarfile import TarFile, TarInfo
 
 #: Free bytes required in addition to five times the archive's size: wheels grow when unpacked.
 RESERVE, GROWTH = 64 * 2**20, 5
@@ -211,6 +214,8 @@ def lock_versions(versions: Versions) -> Iterator[None]:
 
 def unpack(archive: Path, folder: Path, max_entries: int = MAX_ENTRIES) -> None:
     """Write an archive's files below a folder. Raises VerbRefused for any other kind of entry, OSError."""
+    import tarfile  # daemon and helper do not need it in their memory between two updates
+
     left = CONTENT_CAP
     try:
         with tarfile.open(archive, mode="r:*") as tar:
@@ -223,7 +228,7 @@ def unpack(archive: Path, folder: Path, max_entries: int = MAX_ENTRIES) -> None:
         raise _refusal(str(error)) from error
 
 
-def _extract(tar: tarfile.TarFile, entry: tarfile.TarInfo, folder: Path) -> None:
+def _extract(tar: "TarFile", entry: "TarInfo", folder: Path) -> None:
     path = PurePosixPath(entry.name)
     if path.is_absolute() or ".." in path.parts or not path.parts:
         raise _refusal(f"The name {entry.name[:100]!r} points outside the archive.")

@@ -6,7 +6,6 @@
 
 import json
 import shutil
-from importlib import resources
 from pathlib import Path
 
 from nanny_ops.machine.interface.update_verbs import SwitchUpdate, UpdatePhase, UpdateState
@@ -22,7 +21,7 @@ SOURCE = "start.sh"
 
 def install_starter(versions: Versions) -> None:
     """Install this version's starter next to the versions, so that known-good code counts the next one's starts."""
-    write(versions.prefix / START, (resources.files("nanny_ops") / "machine" / "updates" / SOURCE).read_text())
+    write(versions.prefix / START, Path(__file__).with_name(SOURCE).read_text())
     (versions.prefix / START).chmod(0o755)
 
 

@@ -1,7 +1,6 @@
 """Times in requests and responses: ISO 8601 in UTC, ending in ``Z``."""
 
 from datetime import UTC, datetime, timedelta
-from email.utils import parsedate_to_datetime
 
 from nanny_ops.errors import ValidationFailed
 
@@ -59,6 +58,8 @@ def seconds_to_wait(after: str | None, sent: str | None = None) -> float | None:
 
 
 def _http_date(text: str | None) -> datetime | None:
+    from email.utils import parsedate_to_datetime  # the helper speaks no HTTP, and does not need it in its memory
+
     try:
         parsed = parsedate_to_datetime(text or "")
     except (ValueError, TypeError, OverflowError):

@@ -8,8 +8,7 @@ repeated in autumn matches both times.
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from zoneinfo import ZoneInfo
+from datetime import UTC, datetime, timedelta, tzinfo
 
 from nanny_ops.errors import SettingsError
 
@@ -44,7 +43,7 @@ class Times:
 
     windows: tuple[Window, ...]
     written: tuple[str, ...]
-    zone: ZoneInfo | None = None
+    zone: tzinfo | None = None
 
     def allow(self, now: datetime) -> bool:
         """Return whether something may begin now."""
@@ -63,7 +62,7 @@ class Times:
 
     def __str__(self) -> str:
         """Write the windows and the zone as in the file."""
-        zone = self.zone.key if self.zone is not None else "this machine's time zone"
+        zone = str(self.zone) if self.zone is not None else "this machine's time zone"
         return f"{'; '.join(self.written) or 'no time'} ({zone})"
 
 
@@ -73,7 +72,9 @@ def parse(texts: Iterable[str], zone: str = "") -> Times:
     return Times(tuple(_window(text) for text in written), written, _zone(zone) if zone else None)
 
 
-def _zone(name: str) -> ZoneInfo:
+def _zone(name: str) -> tzinfo:
+    from zoneinfo import ZoneInfo  # daemon and helper need it only for a policy that names a zone
+
     try:
         return ZoneInfo(name)
     except (OSError, ValueError, KeyError) as error:  # an unknown zone raises KeyError, an invalid name ValueError

@@ -1,92 +1,67 @@
-"""The scheduler: at once, then on the interval, never two of one, whatever the clock does."""
+"""The scheduler: at once, then on the interval, never two of one, whatever a tick does."""
 
 import asyncio
-from collections import Counter
-from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
-from typing import Any
+from collections.abc import Awaitable, Callable
 
 import pytest
 
 from nanny_ops.agent.scheduler import Scheduler, Tick
+from tests.fakes.virtual_time import play
 
 
-async def test_a_tick_runs_at_once_and_again_and_never_twice_at_a_time(caplog: pytest.LogCaptureFixture) -> None:
-    runs, may_end = Counter[str](), asyncio.Event()
+def starts_of(
+    work: Callable[[], Awaitable[None]], *, at_once: bool = True, asked_at: float | None = None, chance: float = 0
+) -> list[float]:
+    """Return when a tick of 30 s starts in its first 100 s; none may start after the stop."""
+    starts: list[float] = []
 
-    def tick(name: str, seconds: Any, **more: Any) -> Tick:
-        async def run() -> None:
-            runs[name] += 1
-            await may_end.wait()
+    async def run() -> None:
+        starts.append(round(asyncio.get_running_loop().time(), 3))
+        await work()
 
-        return Tick(name=name, seconds=seconds, run=run, **more)
-
-    async def until(condition: Callable[[], object]) -> None:
-        async with asyncio.timeout(60):
-            while not condition():
-                await asyncio.sleep(0.01)
-
-    scheduler = Scheduler([tick("often", 0.02), tick("first", 3600), tick("late", 3600, at_once=False)])
-    scheduler.start()
-    await until(lambda: runs["first"] and runs["often"] and "maximum number of running instances" in caplog.text)
-    assert runs == {"often": 1, "first": 1}
-    may_end.set()
-    await until(lambda: runs["often"] > 1)
-    scheduler.stop()
-    await asyncio.sleep(0)
-    assert (runs["first"], runs["late"]) == (1, 0)
-
-
-def test_ticks_coalesce_and_have_a_misfire_grace_time() -> None:
-    async def nothing() -> None:
-        return None
-
-    scheduler = Scheduler([Tick(name="a", seconds=30, run=nothing)])
-    job = scheduler._scheduler.get_jobs()[0]
-    assert (job.coalesce, job.max_instances, job.misfire_grace_time) == (True, 1, 30)
-    scheduler.stop()
-
-
-@pytest.mark.parametrize("jump", [timedelta(days=-1), timedelta(days=1), timedelta(days=-400)])
-def test_a_clock_that_jumps_silences_nothing(jump: timedelta, caplog: pytest.LogCaptureFixture) -> None:
-    async def nothing() -> None:
-        return None
-
-    passed, jumped = [0.0], [timedelta()]
-    began = datetime.now(UTC)  # the library has its own clock, and walks step by step from one to the other
-
-    def now() -> datetime:
-        return began + timedelta(seconds=passed[0]) + jumped[0]
-
-    async def go() -> None:
-        tick = Tick(name="a", seconds=3600, run=nothing, at_once=False)
-        scheduler = Scheduler([tick], now=now, monotonic=lambda: passed[0])
+    async def story() -> None:
+        scheduler = Scheduler([Tick(name="a", seconds=30, run=run, at_once=at_once)], random=lambda: chance)
         scheduler.start()
-        passed[0] = 29.0
-        assert not scheduler.check_clock()
-        jumped[0] = jump
-        assert scheduler.check_clock()
-        wait = scheduler._scheduler.get_job("a").next_run_time - now()
-        assert timedelta() <= wait <= timedelta(seconds=3605)
-        assert not scheduler.check_clock()
+        if asked_at is not None:
+            asyncio.get_running_loop().call_later(asked_at, scheduler.run_now, "a")
+        await asyncio.sleep(100)
         scheduler.stop()
-        await asyncio.sleep(0)
+        await asyncio.sleep(1000)
+        assert asyncio.all_tasks() == {asyncio.current_task()}
 
-    asyncio.run(go())
-    assert caplog.text.count("event=clock_jumped") == 1
+    play(story)
+    return starts
 
 
-def test_run_now_triggers_a_tick_immediately() -> None:
-    async def go() -> None:
-        ran = asyncio.Event()
+def test_a_tick_runs_at_once_and_then_on_its_interval_however_long_it_takes() -> None:
+    """Only the loop's clock passes here, so the system clock has no part in it."""
+    assert starts_of(lambda: asyncio.sleep(5)) == [0, 30, 60, 90]
 
-        async def tick() -> None:
-            ran.set()
 
-        scheduler = Scheduler([Tick(name="proxmox", seconds=3600, run=tick, at_once=False)])
-        scheduler.start()
-        scheduler.run_now("proxmox")
-        await asyncio.wait_for(ran.wait(), 60)
-        scheduler.stop()
+def test_a_tick_may_wait_for_its_first_interval() -> None:
+    assert starts_of(lambda: asyncio.sleep(5), at_once=False) == [30, 60, 90]
 
-    asyncio.run(go())
+
+def test_jitter_delays_a_tick_by_two_seconds_at_most() -> None:
+    assert starts_of(lambda: asyncio.sleep(5), chance=1) == [0, 32, 64, 96]
+
+
+def test_a_long_tick_does_not_overlap_itself_or_make_up_for_missed_runs() -> None:
+    assert starts_of(lambda: asyncio.sleep(70)) == [0, 90]
+
+
+def test_run_now_starts_a_tick_immediately() -> None:
+    assert starts_of(lambda: asyncio.sleep(5), asked_at=12) == [0, 12, 42, 72]
+
+
+def test_run_now_during_a_tick_starts_it_again_afterwards() -> None:
+    assert starts_of(lambda: asyncio.sleep(5), asked_at=2) == [0, 5, 35, 65, 95]
+
+
+@pytest.mark.parametrize("error", [RuntimeError, TimeoutError, asyncio.CancelledError])
+def test_a_failed_tick_is_logged_and_runs_again(error: type[BaseException], caplog: pytest.LogCaptureFixture) -> None:
+    async def fail() -> None:
+        raise error
+
+    assert starts_of(fail) == [0, 30, 60, 90]
+    assert caplog.text.count("event=tick_failed tick=a") == 4
