@@ -40,7 +40,7 @@ from nanny_ops.machine.interface.verbs import DescribeHost, HostFacts, LearnKeys
 from nanny_ops.machine.launch import job_store, pending_clone, pending_start
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.pmxcfs import CA, is_local
-from nanny_ops.machine.system import readiness
+from nanny_ops.machine.system import allocator, readiness
 from nanny_ops.machine.trust import pinned_keys, policy
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
 from nanny_ops.machine.trust.trusted_keys import read_local
@@ -359,6 +359,7 @@ class _Session:
                 return
             if readings:
                 self._sender.put(readings)
+            allocator.release_unused()
 
         return tick
 

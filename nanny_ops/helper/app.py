@@ -3,13 +3,13 @@
 Exit codes: 0 idle, 2 invalid setting or invocation.
 """
 
-import argparse
 import logging
 import os
 import sys
 import time
 from collections.abc import Callable, MutableMapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import nanny_ops
 from nanny_ops.errors import NannyError, SettingsError
@@ -25,16 +25,20 @@ from nanny_ops.machine.launch.job_store import FOLDER
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.trust import pinned_keys
 from nanny_ops.machine.updates import versions
-from nanny_ops.protocol.text.arguments import Parser
 from nanny_ops.protocol.text.clock import now
+
+if TYPE_CHECKING:
+    from argparse import ArgumentParser
 
 log = logging.getLogger(__name__)
 #: Seconds to wait before exiting after a failed start: the socket restarts the helper at once while a client waits.
 RESTART_DELAY = 5.0
 
 
-def build_parser() -> argparse.ArgumentParser:
+def build_parser() -> "ArgumentParser":
     """Return the argument parser; all other settings are in a file that only root may write."""
+    from nanny_ops.protocol.text.arguments import Parser  # the unit gives no arguments, and saves its memory
+
     text = "The privileged helper of nanny-agent; its socket starts it."
     parser = Parser(prog="nanny-agent-helper", description=text, allow_abbrev=False)
     parser.add_argument("--version", action="version", version=f"nanny-agent-helper {nanny_ops.__version__}")
@@ -44,11 +48,12 @@ def build_parser() -> argparse.ArgumentParser:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Serve until idle and return the exit code."""
-    options = build_parser().parse_args(argv)
+    arguments = sys.argv[1:] if argv is None else argv
+    config = build_parser().parse_args(arguments).config if arguments else None
     logging.basicConfig(stream=sys.stderr, level="INFO", format="%(levelname)s %(name)s %(message)s")
     os.umask(0o077)
     try:
-        serve(options.config, os.environ)
+        serve(config, os.environ)
     except NannyError as error:
         log.error("event=not_started reason=%r", error.message)
         return 2

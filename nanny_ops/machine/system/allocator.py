@@ -1,11 +1,13 @@
 """Keep the C library's heap small in a long-running process that reads in many threads."""
 
+import contextlib
 import ctypes
 
 #: ``mallopt``'s names for its parameters (mallopt(3)).
 _TRIM_THRESHOLD, _ARENA_MAX = -1, -8
 #: Unused bytes allowed at the top of the heap before they are returned to the system.
 UNUSED = 64 * 1024
+_LIBRARY = ctypes.CDLL(None)
 
 
 def limit_heap() -> bool:
@@ -16,7 +18,13 @@ def limit_heap() -> bool:
     starting the first thread.
     """
     try:
-        mallopt = ctypes.CDLL(None).mallopt
+        mallopt = _LIBRARY.mallopt
     except AttributeError:
         return False
     return bool(mallopt(_ARENA_MAX, 1) and mallopt(_TRIM_THRESHOLD, UNUSED))
+
+
+def release_unused() -> None:
+    """Return the unused pages in the middle of the heap to the system; glibc does that only at its top."""
+    with contextlib.suppress(AttributeError):  # another C library
+        _LIBRARY.malloc_trim(0)
