@@ -32,9 +32,10 @@ HEAVY = {
     "psycopg",
     "recurring_ical_events",
     "segno",
+    "univers",
 }
-#: The same for large parts of the product.
-LATER = {"nanny_ops.diagnosis.probes", "nanny_ops.control.assistant.registry"}
+#: The same for large parts of the product and of a library.
+LATER = {"sqlalchemy.dialects.postgresql", "nanny_ops.diagnosis.probes", "nanny_ops.control.assistant.registry"}
 #: Starts on a database that exists, and lists what is loaded and the validators that are not built yet.
 PROGRAM = """
 import gc, json, sys

@@ -4,8 +4,6 @@ import re
 from functools import lru_cache
 from typing import Any, Literal
 
-from univers.versions import DebianVersion, RpmVersion
-
 Scheme = Literal["deb", "rpm", "apk"]
 #: univers takes any text as a version of RPM, and refuses Alpine's versions with ``_git``.
 _RPM = re.compile(r"(\d+:)?[\w.+~^]+-[\w.+~^]+", re.ASCII)
@@ -28,6 +26,8 @@ def is_older(scheme: Scheme, version: str, other: str) -> bool | None:
 
 @lru_cache(maxsize=8192)
 def _parse(scheme: Scheme, text: str) -> Any:
+    from univers.versions import DebianVersion, RpmVersion  # the start does without it
+
     try:
         if scheme == "apk":
             return _apk(text)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from sqlalchemy import (
     BigInteger,
@@ -19,9 +19,12 @@ from sqlalchemy import (
     text,
     type_coerce,
 )
-from sqlalchemy.dialects import postgresql, sqlite
+from sqlalchemy.dialects import sqlite
 
 from nanny_ops.protocol.text.clock import from_micros, micros
+
+if TYPE_CHECKING:
+    from sqlalchemy.dialects import postgresql
 
 #: SQLite auto-increments only a column of exactly the type INTEGER.
 Sequence = BigInteger().with_variant(Integer, "sqlite")
@@ -104,6 +107,10 @@ def partial_index(name: str, *columns: str, where: str) -> Index:
     return Index(name, *columns, sqlite_where=text(where))
 
 
-def upsert(table: Table, dialect: str) -> sqlite.Insert | postgresql.Insert:
+def upsert(table: Table, dialect: str) -> "sqlite.Insert | postgresql.Insert":
     """Return an INSERT with the ON CONFLICT clauses of a dialect, which are the same for both."""
-    return sqlite.insert(table) if dialect == "sqlite" else postgresql.insert(table)
+    if dialect == "sqlite":
+        return sqlite.insert(table)
+    from sqlalchemy.dialects import postgresql  # takes 2 MB, which an installation with SQLite does without
+
+    return postgresql.insert(table)

@@ -3,9 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
-
-from univers.versions import DebianVersion
+from typing import TYPE_CHECKING, Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.agent_service import health
@@ -20,6 +18,9 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
 from nanny_ops.protocol.text.plural import with_rest
+
+if TYPE_CHECKING:
+    from univers.versions import DebianVersion
 
 #: Actions that remove a package.
 GONE = frozenset({"remove", "purge"})
@@ -172,14 +173,16 @@ def find(
     return Page([_to_response(row, now) for row in found[offset : offset + limit]], len(found))
 
 
-def _version(text: str) -> DebianVersion | None:
+def _version(text: str) -> "DebianVersion | None":
+    from univers.versions import DebianVersion  # the start does without it
+
     try:
         return None if any(sign.isspace() for sign in text) else DebianVersion(text)
     except ValueError:
         return None
 
 
-def _is_below(installed: str, bound: DebianVersion) -> bool:
+def _is_below(installed: str, bound: "DebianVersion") -> bool:
     version = _version(installed)
     return version is None or bool(version < bound)
 
