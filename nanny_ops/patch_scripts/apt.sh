@@ -79,17 +79,19 @@ dpkg=${dpkg%-query}
 eval "$(apt-config shell native APT::Architecture preferences Dir::Etc::preferences/f status Dir::State::status/f \
     lists Dir::State::lists/d archives Dir::Cache::archives/d marks Dir::State::extended_states/f \
     source_list Dir::Etc::sourcelist/f source_parts Dir::Etc::sourceparts/d preference_parts Dir::Etc::preferencesparts/d \
-    keys Dir::Etc::trusted/f key_parts Dir::Etc::trustedparts/d)"
+    keys Dir::Etc::trusted/f key_parts Dir::Etc::trustedparts/d binary_cache Dir::Cache::pkgcache/f)"
 [ -n "${native:=}" ] || fail 100 "apt-config does not report the architecture."
 : "${preferences:=/etc/apt/preferences}" "${lists:=/var/lib/apt/lists/}" "${archives:=/var/cache/apt/archives/}"
 : "${marks:=/dev/null}" "${source_list:=/dev/null}" "${source_parts:=/dev/null}" "${preference_parts:=/dev/null}"
-: "${keys:=/dev/null}" "${key_parts:=/dev/null}"
-database=$(dirname "${status:=/var/lib/dpkg/status}")
+: "${keys:=/dev/null}" "${key_parts:=/dev/null}" "${binary_cache:=}"
+: "${status:=/var/lib/dpkg/status}"
+database=${status%/*}
 system_lists=$lists
 private=$work # where a dry run has its indexes
 
 # One entry per line: "name" means every architecture, "=name" or "=name:arch" that one only.
 meant() {
+    [ -n "$1" ] || return 0
     printf '%s\n' "$1" | sed "/^\$/d; s/:all\$//; /:/s/^/=/; s/:$native\$//"
 }
 # awk: whether the package in the first column is named in such a list.
@@ -128,7 +130,7 @@ write_preferences
 beside >"$work/beside-before"
 
 # Proxmox supports only the full upgrade for its products.
-product=$(cut -f 1 "$work/before" | grep -x -E "$products" | head -n 1)
+product=$(awk -F '\t' -v products="^($products)\$" '$1 ~ products { print $1; exit }' "$work/before")
 if [ -n "$product" ] && ! $dist_upgrade; then
     echo "$product is installed: packages are upgraded as by 'apt-get full-upgrade', which may remove packages."
     dist_upgrade=true

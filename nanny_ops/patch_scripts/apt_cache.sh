@@ -17,7 +17,8 @@ kept_limit=524288 kept_part=4
 keeping=false answers=''
 
 digest() {
-    sha256sum | cut -c 1-64
+    sum=$(sha256sum)
+    echo "${sum%% *}"
 }
 describe_settings() {
     apt-config dump
@@ -61,10 +62,10 @@ open_cache() {
     flock -n 9 2>/dev/null || { exec 9<&- && return 1; }
     keeping=true had_kept=''
     { read -r had_kept had_base had_indexed had_state <"$kept/seal"; } 2>/dev/null
-    [ "$had_kept" = "$(describe_kept | digest)" ] || empty_cache
+    if [ -z "$had_kept" ] || [ "$had_kept" != "$(describe_kept | digest)" ]; then empty_cache; fi
     settings=$(describe_settings | digest)
     base=$({ echo "$settings" && describe_indexes "$system_lists"; } | digest)
-    [ "$had_base" = "$base" ] || rm -rf -- "$kept/lists"
+    [ "$had_base" = "$base" ] || [ ! -e "$kept/lists" ] || rm -rf -- "$kept/lists"
     # apt downloads and verifies as its own unprivileged user, which needs access.
     rm -f -- "$kept/seal" && chmod 711 "$kept" && return
     drop_cache
@@ -123,12 +124,13 @@ recall() {
 # failure is not remembered.
 remembered() { # command
     [ -n "$answers" ] || { "$@"; return; }
-    answer=$answers/$({ printf '%s\n' "$@" && cat "$work/pinned" "$work/preferences" "$work/plain.conf"; } |
-        sed "/^Dir::/d; /^#clear /d; s|$work||g" | digest)
+    printf '%s\n' "$@" >"$work/question"
+    answer=$answers/$(sed "/^Dir::/d; /^#clear /d; s|$work||g" "$work/question" "$work/pinned" "$work/preferences" \
+        "$work/plain.conf" | digest)
     [ ! -f "$answer" ] || { cat "$answer"; return; }
     : >"$work/asked"
-    rm -f "$work/answered"
-    { "$@" && : >"$work/answered"; } | tee "$work/answer" && [ -e "$work/answered" ] || return 100
+    : >"$work/answered"
+    { "$@" && echo >"$work/answered"; } | tee "$work/answer" && [ -s "$work/answered" ] || return 100
     mv "$work/answer" "$answer" || rm -f "$answer"
 }
 

@@ -8,16 +8,19 @@
 write_preferences() {
     cat "$work/exclude" "$work/asking" >"$work/pinned"
     {
-        awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next }
-            named(out) { printf "\nPackage: %s\nPin: version %s\nPin-Priority: 32767\n", $1, $2 }
-        ' "$work/pinned" "$work/before"
-        awk '{ if (!sub(/^=/, "")) $0 = $0 ":any"; printf "\nPackage: %s\nPin: version *\nPin-Priority: -1\n", $0 }' "$work/exclude"
-        awk -F '\t' '{ printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $2 }' "$work/barred"
-        awk -F '\t' "$awk_bare"'function bar() { printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $3 }
-            FILENAME == ARGV[1] { tested[$0] = 1; next } FILENAME == ARGV[2] { withheld[$1] = 1; bar(); next }
-            ($1 in withheld) && !((bare($1) "=" $3) in tested) { bar() }' "$work/tested" "$work/withheld" "$work/versions"
+        if [ -s "$work/pinned" ] || [ -s "$work/barred" ] || [ -s "$work/withheld" ]; then own_pins; fi
         if [ -r "$preferences" ]; then echo && cat "$preferences"; fi
     } >"$work/preferences"
+}
+own_pins() {
+    awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next }
+        named(out) { printf "\nPackage: %s\nPin: version %s\nPin-Priority: 32767\n", $1, $2 }
+    ' "$work/pinned" "$work/before"
+    awk '{ if (!sub(/^=/, "")) $0 = $0 ":any"; printf "\nPackage: %s\nPin: version *\nPin-Priority: -1\n", $0 }' "$work/exclude"
+    awk -F '\t' '{ printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $2 }' "$work/barred"
+    awk -F '\t' "$awk_bare"'function bar() { printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $3 }
+        FILENAME == ARGV[1] { tested[$0] = 1; next } FILENAME == ARGV[2] { withheld[$1] = 1; bar(); next }
+        ($1 in withheld) && !((bare($1) "=" $3) in tested) { bar() }' "$work/tested" "$work/withheld" "$work/versions"
 }
 
 write_configuration() {

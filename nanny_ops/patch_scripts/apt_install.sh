@@ -76,7 +76,9 @@ carry_out() {
         cat "$work/names" >>"$work/named"
         set --
         while read -r word; do set -- "$@" "$word"; done <"$work/command"
-        attempt "$@"
+        # After dpkg, apt builds its binary cache again from that of the indexes, for a next command that is usually a
+        # refresh and discards it. Without the latter's name apt leaves that to whoever needs it.
+        if [ "$round" -eq 0 ] && [ -s "$binary_cache" ]; then attempt -o=Dir::Cache::srcpkgcache= "$@"; else attempt "$@"; fi
         round=$((round + 1))
         if [ "$code" -eq 0 ] || [ -n "$stopped" ] || [ "$round" -ge 10 ] || locked "$work/errors"; then return; fi
         {
@@ -122,7 +124,7 @@ report_missing() {
         ($1, $3) in barred { print $1, $2, $3, barred[$1, $3], $5; next }
         $2 != "" { print $1, $2, $3, ($1 in last ? "failed" : "kept_back"), $5 }
     ' "$work/changed" "$work/barred" "$work/plan" "$work/planned" | notes_left
-    unfetched=$(awk -F '\t' '$4 == "" { print $1 " " $2 " (" $3 ")" }' "$work/barred" | head -n 10 | join ', ')
+    unfetched=$(awk -F '\t' '$4 == "" && ++count <= 10 { print $1 " " $2 " (" $3 ")" }' "$work/barred" | join ', ')
     [ -z "$unfetched" ] || partly="${partly:+$partly; }not downloaded, so not installed: $unfetched"
     missed=$(awk -F '\t' 'FILENAME == ARGV[1] { done[$1 "\t" $3] = 1; next } FILENAME == ARGV[2] { done[$1 "\t" $2] = 1; next }
         !($1 "\t" $3 in done) && !seen[$1]++ { print $1 }' "$work/changed" "$work/barred" "$work/planned" | head -n 20 | join ' ')

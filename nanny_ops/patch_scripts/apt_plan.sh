@@ -50,11 +50,11 @@ simulate_all() {
     write_preferences
     hold_excluded
     if $dist_upgrade; then upgrade=dist-upgrade; else upgrade='--with-new-pkgs upgrade'; fi
-    if grep -q -e '-$' "$work/solution"; then upgrade=upgrade; fi # with new packages it allows no removal at all
-    # Show here what -y would refuse; it is left out below.
+    if [ -s "$work/solution" ] && grep -q -e '-$' "$work/solution"; then upgrade=upgrade; fi # with new packages it allows no removal at all
+    # Show here what -y would refuse; it is left out below. Nobody reads the planner's compressed log of a simulation.
     # shellcheck disable=SC2086 # options without blanks
-    remembered apt -s $held -o=APT::Get::allow-downgrades=true -o=APT::Get::allow-remove-essential=true $upgrade \
-        >"$work/all" 2>"$work/errors"
+    remembered apt -s $held -o=APT::Get::allow-downgrades=true -o=APT::Get::allow-remove-essential=true \
+        -o=Dir::Log::Planner= $upgrade >"$work/all" 2>"$work/errors"
 }
 
 # Find all available upgrades, select the requested ones, then simulate apt-get for those.
@@ -99,6 +99,7 @@ plan() {
         return
     fi
     simulated "$work/simulation" | add_knowledge >"$work/plan"
+    [ -s "$work/pinned" ] || return 0
     broken=$(awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } named(out) { print $1; exit }' \
         "$work/pinned" "$work/plan")
     [ -z "$broken" ] || fail 100 "$broken is excluded, but these packages cannot be upgraded without it."

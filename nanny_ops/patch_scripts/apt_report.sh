@@ -40,6 +40,7 @@ obstacles() { # package, version
 # Print $work/left, with the obstacles of the first packages that are kept back, security fixes first: each takes a
 # second or two.
 with_obstacles() {
+    [ -s "$work/left" ] || return 0
     mkdir -p "$work/none"
     awk -F '\t' '$4 == "kept_back" { print ($5 != "true"), $1, $3 }' "$work/left" | sort | head -n 10 |
         while read -r _ name version; do
@@ -60,7 +61,8 @@ report_left() {
                 if (old != $2) print name, old, $2, suites # else the same version once more
             }'
         awk -F '\t' -v OFS='\t' '$5 == "pinned" { print $1, $2, $3, "", $5 }' "$work/versions"
-        awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } $2 == "" && named(out)' "$work/exclude" "$work/unrestricted"
+        [ ! -s "$work/exclude" ] ||
+            awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } $2 == "" && named(out)' "$work/exclude" "$work/unrestricted"
     } >"$work/upgradable"
     { [ ! -s "$work/upgradable" ] || phased; } >"$work/phased"
     { [ ! -s "$work/upgradable" ] || remembered apt-mark showhold -c "$work/plain.conf"; } | sed "s/:$native\$//" >"$work/holds"
@@ -93,6 +95,7 @@ report_left() {
         "$work/upgradable" >"$work/left"
     report_limit "$work/plan" "$work/before"
     with_obstacles | notes left name old_version version why security: needs removes
+    [ -s "$work/only" ] || return 0
     cut -f 1 "$work/left" | cat - "$work/names" >"$work/reported"
     while read -r name; do
         name=${name#=}

@@ -81,12 +81,22 @@ note() {
     while [ $# -gt 1 ]; do
         case $1 in
             *:) line="$line,\"${1%:}\":$2" ;;
-            *) line="$line,\"$1\":$(printf '%s' "$2" | tr '\n\t' '; ' | awk "$awk_text"'{ print text(substr($0, 1, 2000)) }')" ;;
+            *)
+                if is_plain "$2"; then
+                    line="$line,\"$1\":\"$2\""
+                else
+                    line="$line,\"$1\":$(printf '%s' "$2" | tr '\n\t' '; ' | awk "$awk_text"'{ print text(substr($0, 1, 2000)) }')"
+                fi ;;
         esac
         case $line in *:) line="$line\"\"" ;; esac # awk prints nothing for empty input
         shift 2
     done
     printf 'nanny-note {%s}\n' "$line"
+}
+# Whether a text needs neither escaping nor cutting, and so no program to be started for it.
+is_plain() { # text
+    case $1 in *[!A-Za-z0-9\ _.,:/\(\)\#+-]*) return 1 ;; esac
+    [ "${#1}" -le 2000 ]
 }
 
 # Convert lines to a JSON list of strings.
@@ -204,7 +214,16 @@ $found" ;;
 release() { # key of os-release
     file=$root/etc/os-release
     [ -e "$file" ] || file=$root/usr/lib/os-release
-    sed -n "/^$1=/ { s/^$1=//; s/[\"']//g; p; q; }" "$file" 2>/dev/null || :
+    [ -r "$file" ] || return 0
+    while IFS= read -r entry || [ -n "$entry" ]; do
+        case $entry in "$1="*) unquoted "${entry#*=}" && return ;; esac
+    done <"$file"
+}
+unquoted() { # text
+    case $1 in
+        *[\"\']*) unquoted "${1%%[\"\']*}${1#*[\"\']}" ;;
+        *) printf '%s\n' "$1" ;;
+    esac
 }
 
 # Exit, because this script does not support this system; "family" names the supported ones.

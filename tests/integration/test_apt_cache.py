@@ -104,6 +104,8 @@ def test_nothing_is_fetched_or_simulated_twice(guest: Guest) -> None:
     assert [call.split()[-1] for call in guest.calls] == ["update"]
 
     assert (guest.patch(), guest.simulations, guest.fetched) == ((0, ALL), 0, [])
+    binary = [path.name for path in (guest.root.path / "var/cache/apt").glob("*.bin")]
+    assert binary == ["srcpkgcache.bin"], "the binary cache is left to whoever needs it next"
     assert guest.root.run("apt-cache policy nanny-demo-web").stdout.count(b"http://127.0.0.1") == 1
     assert (guest.check(), guest.simulations, guest.fetched) == ([], 1, [])
 
