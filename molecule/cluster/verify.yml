@@ -60,7 +60,7 @@
         argv: [pvesh, get, /access/permissions, --output-format, json, --userid, "{{ who }}"]
       loop:
         - user: nanny-look@pve
-          vms: [Datastore.Audit, Pool.Audit, Sys.Audit, VM.Audit]
+          vms: [Datastore.AllocateSpace, Datastore.Audit, Pool.Audit, Sys.Audit, VM.Audit, VM.Backup]
         - user: nanny-job@pve
           vms: [Datastore.Audit, Pool.Audit, Sys.Audit, VM.Audit, VM.PowerMgmt, VM.Snapshot]
       loop_control:
