@@ -13,6 +13,7 @@ from nanny_ops.control.playbooks.folder import Order
 from nanny_ops.control.playbooks.runner_events import RunRecorder
 from nanny_ops.protocol.playbook_run import RunOutcome
 from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 
 ORDER = Order(
     run_id="run-1", playbook="/x/facts.yml", check=True, timeout=60, memory=512, forks=2, ssh_key_file="/etc/key"
@@ -69,6 +70,7 @@ def test_run_outcome_is_derived_from_the_play_recap(
 
 
 def test_ssh_offers_a_teams_key_alone(tmp_path: Path) -> None:
+    need_program("ssh")
     """As ssh itself understands it: neither the keys nor the agent of the control plane's user."""
     (tmp_path / ".ssh").mkdir()
     (tmp_path / ".ssh" / "id_rsa").touch()
