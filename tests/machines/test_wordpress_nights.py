@@ -27,7 +27,7 @@ def test_debians_updates_are_installed_and_the_blog_serves_its_post(nights: list
 
 def test_the_guest_was_checked_before_and_after(nights: list[dict[str, Any]]) -> None:
     report = nights[0]["report"]
-    assert {"apache2.service", "mariadb.service"} <= set(report["boot_services"])
+    assert {"apache2.service", "mariadb.service"} <= {name.split()[0] for name in report["watch"]["asked"]}
     assert ("services", "after", True) in [(one["name"], one["stage"], one["healthy"]) for one in report["probes"]]
     assert report["service_changes"] is not None
 
