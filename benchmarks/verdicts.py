@@ -26,7 +26,7 @@ from benchmarks._verdicts.trial import Guest, Result, Trial, play
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.image import cache_dir
 
-#: The snapshot, and the update with its restarts. All other time of the command counts as added.
+#: The snapshot, and the update with its restarts. All other time counts as added, except that in the agent's queue.
 WORK = ("protect", "script")
 
 
@@ -85,7 +85,7 @@ def _servers(name: str, trials: list[Trial]) -> list[Figure]:
         return []
     silent = sum(trial.unchecked_in_silence for trial in trials)
     result = [Figure(f"{name}: unchecked in silence", silent, f"of {len(trials)}", 0)]
-    if added := [_added(trial) for trial in trials if trial.scenario.ordinary]:
+    if added := [_added(trial) for trial in trials if trial.scenario.ordinary and not trial.rebooted]:
         result.append(Figure(f"{name}: added, median", statistics.median(added), "s", 60))
         result.append(Figure(f"{name}: added, most", max(added), "s"))
     if compared := sum(trial.compared for trial in trials):
@@ -95,7 +95,8 @@ def _servers(name: str, trials: list[Trial]) -> list[Figure]:
 
 def _added(trial: Trial) -> float:
     steps = [step for report in trial.reports for step in report["steps"]]
-    return trial.seconds - sum(int(step["duration_ms"]) for step in steps if step["name"] in WORK) / 1000
+    work = sum(int(step["duration_ms"]) for step in steps if step["name"] in WORK) / 1000
+    return trial.seconds - work - trial.queued
 
 
 def _times(trial: Trial) -> list[Figure]:

@@ -7,6 +7,7 @@ import subprocess
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Literal, TextIO
 
@@ -60,6 +61,17 @@ class Trial:
     @property
     def rolled_back(self) -> bool:
         return any(told["outcome"] in ("rolled_back", "rollback_failed") for told in (self.answer, *self.orders))
+
+    @property
+    def rebooted(self) -> bool:
+        return any(order.startswith("reboot-") for order in self.answer["orders"].values())
+
+    @property
+    def queued(self) -> float:
+        """Return the seconds that its orders have waited for the agent, which runs only a few at a time."""
+        moment = datetime.fromisoformat
+        times = [(order["delivered_at"], order["started_at"]) for order in self.orders if order["started_at"]]
+        return sum((moment(end) - moment(start)).total_seconds() for start, end in times)
 
     @property
     def flagged(self) -> bool:
