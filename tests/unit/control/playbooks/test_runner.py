@@ -70,8 +70,8 @@ def test_run_outcome_is_derived_from_the_play_recap(
 
 
 def test_ssh_offers_a_teams_key_alone(tmp_path: Path) -> None:
-    need_program("ssh")
     """As ssh itself understands it: neither the keys nor the agent of the control plane's user."""
+    need_program("ssh")
     (tmp_path / ".ssh").mkdir()
     (tmp_path / ".ssh" / "id_rsa").touch()
     lab = runner.environment(replace(ORDER, only_this_key=True), {"SSH_AUTH_SOCK": "/agent"})
