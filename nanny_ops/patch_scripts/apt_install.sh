@@ -105,7 +105,7 @@ another_plan() { # no new removals: a barred version may be what would have prev
 
 # The actual changes according to dpkg, with their repositories from the simulation.
 report_changes() {
-    known >"$work/known"
+    known >"$work/known" || fail 100 "dpkg-query failed, so it is unknown which packages have changed."
     installed "$work/known" >"$work/after"
     awk -F '\t' 'FILENAME == ARGV[1] { rest[$1] = $4 "\t" $5 "\t" $6; next }
         FILENAME == ARGV[2] { old[$1] = $2; next }

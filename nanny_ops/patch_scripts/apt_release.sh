@@ -152,7 +152,7 @@ policies() {
 }
 # Print what has changed so far, and exit.
 conclude() { # exit code, and the reason unless it is 0
-    known >"$work/known"
+    known >"$work/known" || fail 100 "dpkg-query failed, so it is unknown which packages have changed${2:+; $2}"
     installed "$work/known" >"$work/after"
     beside | comm -13 "$work/beside-before" - | sed "s|^[^ ]* *$root||" | notes conffile path
     half=$(half_done "$work/known" | head -n 20 | join ', ')

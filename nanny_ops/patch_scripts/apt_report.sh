@@ -53,13 +53,16 @@ with_obstacles() {
 # Print a note for each update that is not in the plan: the candidates under the administrator's preferences, the versions
 # that these preferences keep away, and new packages that an exclusion keeps away.
 report_left() {
+    { all_planned || remembered command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase"; } \
+        >"$work/newer" 2>"$work/newer-errors" </dev/null ||
+        partly="${partly:+$partly; }apt cannot list the updates, so those that are left are unknown$(describe_cause "$work/newer-errors")"
     {
-        all_planned || remembered command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase" 2>/dev/null </dev/null | awk -v OFS='\t' -v native="$native" '
+        awk -v OFS='\t' -v native="$native" '
             match($0, / \[upgradable from: [^]]*\]$/) {
                 old = substr($0, RSTART + 19, RLENGTH - 20); name = suites = $1; sub(/\/.*/, "", name); sub(/^[^\/]*\//, "", suites)
                 if ($3 != native && $3 != "all") name = name ":" $3
                 if (old != $2) print name, old, $2, suites # else the same version once more
-            }'
+            }' "$work/newer"
         awk -F '\t' -v OFS='\t' '$5 == "pinned" { print $1, $2, $3, "", $5 }' "$work/versions"
         [ ! -s "$work/exclude" ] ||
             awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } $2 == "" && named(out)' "$work/exclude" "$work/unrestricted"

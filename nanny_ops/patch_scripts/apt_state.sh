@@ -3,7 +3,8 @@
 
 # All that dpkg knows, as "name<TAB>version<TAB>state", the native architecture left out of the name as apt-get does.
 known() {
-    dpkg-query -W -f='${binary:Package}\t${Version}\t${Status}\n' | sed "s/^\([^$tab]*\):$native$tab/\1$tab/"
+    dpkg-query -W -f='${binary:Package}\t${Version}\t${Status}\n' >"$work/queried" || return
+    sed "s/^\([^$tab]*\):$native$tab/\1$tab/" "$work/queried"
 }
 installed() { # file with the dpkg status
     awk -F '\t' '$3 !~ /(not-installed|config-files)$/ { print $1 "\t" $2 }' "$1"

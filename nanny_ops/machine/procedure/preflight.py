@@ -63,24 +63,27 @@ def _host(context: JobContext) -> str:
     if context.job.dry_run or context.node_api is None:
         raise Skip("The host needs no check.")
     try:
-        check_quorum(context.node_api, context.pmxcfs)
+        is_checked = check_quorum(context.node_api, context.pmxcfs)
     except ProxmoxError as error:  # an upgrade may be what repairs the API
         context.notes.append(f"The quorum of the cluster is unknown: {error.message}")
         raise Skip("Proxmox VE does not respond; the host is patched all the same.") from error
+    if not is_checked:
+        raise Skip("The quorum is unknown, since the token may not read it; the host is patched all the same.")
     return "The cluster has quorum, or the host is in none."
 
 
-def check_quorum(api: Api, root: Path = quorum.PMXCFS) -> None:
-    """Raise StepFailed if the cluster has no quorum; the check is skipped if the token has no permission for it."""
+def check_quorum(api: Api, root: Path = quorum.PMXCFS) -> bool:
+    """Raise StepFailed if the cluster has no quorum; return False if the token has no permission to check that."""
     try:
         quorate = quorum.is_quorate(api, root)
     except ProxmoxForbidden:
-        return
+        return False
     if not quorate:
         message = (
             "The cluster has no quorum, so guests cannot be started, configured or rolled back; nothing was changed."
         )
         raise StepFailed(Outcome.BLOCKED, message, says_unchanged=True)
+    return True
 
 
 def why_no_snapshot(pve: PveGuest) -> str:

@@ -55,6 +55,8 @@ def roll_back(context: JobContext) -> str:
     guest_state.await_ready(context, check_cancelled=False)
     if problem := _problem(context):
         raise StepFailed(Outcome.ROLLBACK_FAILED, f"Rolled back to {name}, but {problem}"[:2000])
+    if not any(one.healthy for one in context.probes if one.stage == "after_rollback"):
+        return f"Rolled back to {name}; the guest runs, but no probe has shown that it is healthy."
     return f"Rolled back to {name}; the guest is as healthy as before."
 
 

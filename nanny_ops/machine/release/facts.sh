@@ -15,7 +15,7 @@ done
 sed 's/#.*//; s|://[^/ ]*@|://|' /etc/apk/repositories | grep . | tagged apk
 has dpkg-query || { echo 'done'; exit; }
 
-dpkg-query -W -f='${db:Status-Abbrev}\t${Package}\n' | tagged package
+dpkg-query -W -f='package\t${db:Status-Abbrev}\t${Package}\n' || { printf 'failed\tdpkg cannot list the installed packages.\n'; exit 1; }
 dpkg --print-architecture | tagged architecture
 apt-mark -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= showauto | tagged automatic
 eval "$(apt-config shell release APT::Default-Release)"

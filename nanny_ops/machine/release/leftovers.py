@@ -13,16 +13,22 @@ from nanny_ops.protocol.text.plural import counted
 
 #: Libraries, and packages that are not needed any more, would hide the obsolete packages that matter.
 _QUERY = """echo "kernel $(uname -r)"; echo "build $(uname -v)"
-apt-get -s autoremove | awk '$1 == "Remv" { print "unneeded", $2 }'
-apt list '?obsolete !?garbage !?section(libs)' 2>/dev/null | awk -F / 'NF > 1 { print "obsolete", $1 }'
+unneeded=$(apt-get -s autoremove) || exit
+obsolete=$(apt list '?obsolete !?garbage !?section(libs)') || exit
+echo "$unneeded" | awk '$1 == "Remv" { print "unneeded", $2 }'
+echo "$obsolete" | awk -F / 'NF > 1 { print "obsolete", $1 }'
 """
+#: The key that is recorded if the packages could not be listed.
+_UNLISTED = "unlisted"
 
 
 def record(context: JobContext) -> None:
     """Record the running kernel of the upgraded guest, and the packages that it may do without."""
     (answer,) = run_queries(context.target, [Query(argv=["sh", "-c", _QUERY], seconds=120, max_output=100_000)])
     found: dict[str, list[str]] = {}
-    for line in answer.output.splitlines() if answer.code == 0 else ():
+    if answer.code != 0 or not answer.complete:
+        found[_UNLISTED] = []
+    for line in answer.output.splitlines() if answer.code is not None else ():
         key, _, value = line.partition(" ")
         found.setdefault(key, []).append(plain(value)[:255])
     context.remember(leftovers=found)
@@ -38,7 +44,10 @@ def with_new_kernel(context: JobContext, installed: InstalledReport) -> Installe
 def to_do(context: JobContext, readiness: ReadinessReport, conffiles: Sequence[str]) -> list[Check]:
     """Return the tasks: those that the readiness check has foreseen, and those that the upgrade has left."""
     found = context.journal.facts.leftovers
-    own = _tasks(conffiles, found.get("unneeded", []), found.get("obsolete", []))
+    own = list(_tasks(conffiles, found.get("unneeded", []), found.get("obsolete", [])))
+    if _UNLISTED in found:
+        text = "The packages that are not needed any more, or that get no more fixes, could not be listed."
+        own.append(_task("obsolete-packages", text, "Run 'apt-get -s autoremove' and \"apt list '?obsolete'\"."))
     return [*(check for check in readiness.checks if check.after), *own][-MAX_CHECKS:]
 
 

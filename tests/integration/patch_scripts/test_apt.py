@@ -386,6 +386,28 @@ def test_nothing_upgradable_exits_0_without_installing(debian):
     assert debian.installs == []
 
 
+def test_a_failure_of_dpkg_query_is_not_taken_for_a_system_without_packages(apt):
+    apt.set("upgrade", "Reading package lists...\n")
+    (apt.state / "status").unlink()
+    done = apt.run("--dry-run")
+    assert (done.exit_code, done.stderr.splitlines()[-1]) == (100, b"apt.sh: dpkg-query failed.")
+
+
+def test_a_failure_of_dpkg_query_after_the_upgrade_is_not_taken_for_the_removal_of_all(apt):
+    (apt.bin / "dpkg-query").write_text(f"#!/bin/sh\n[ -s {apt.state}/auto ] || exit 2\ncat {apt.state}/status\n")
+    done = apt.run()
+    assert (done.exit_code, listed(done)) == (100, [])
+    assert b"unknown which packages have changed" in done.stderr
+
+
+def test_a_failure_to_list_the_updates_that_are_left_makes_the_run_partial(apt):
+    apt.set("upgrade", "Reading package lists...\n")
+    (apt.state / "upgradable").unlink()
+    done = apt.run("--dry-run")
+    assert (done.exit_code, read(done.stdout).ended) == (4, "partial")
+    assert b"those that are left are unknown" in done.stderr
+
+
 def test_quotes_and_backslashes_are_escaped_in_json(apt):
     apt.set("upgrade", 'Inst bash [5.2-1] (5.2-2 My "own" \\ repo:1/x [amd64])\n')
     assert listed(apt.run("--dry-run"))[0]["repository"] == 'My "own" \\ repo:1/x'

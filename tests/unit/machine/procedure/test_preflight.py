@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.errors import ProxmoxUnreachable
+from nanny_ops.errors import ProxmoxForbidden, ProxmoxUnreachable
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import disk_space, preflight
 from nanny_ops.machine.procedure.job_context import Skip
@@ -78,3 +78,13 @@ def test_a_node_without_quorum_is_not_patched_and_one_that_cannot_be_asked_is(tm
     with pytest.raises(Skip):
         preflight.check(context)
     assert "Nobody answers" in context.notes[0]
+
+
+def test_a_quorum_that_the_token_may_not_read_is_called_unknown(tmp_path: Path) -> None:
+    def forbid(_method: str, _path: str) -> None:
+        raise ProxmoxForbidden("Permission check failed.")
+
+    play = Play(tmp_path, host=True)
+    play.node.before = forbid
+    with pytest.raises(Skip, match="quorum is unknown"):
+        preflight.check(play.context())

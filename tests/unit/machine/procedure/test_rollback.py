@@ -11,6 +11,7 @@ from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.procedure import probe, protection, rollback
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.probe import Probe
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import UNIT, Play
 
@@ -60,6 +61,15 @@ def test_rollback_fails_if_the_guest_is_still_unhealthy(tmp_path: Path) -> None:
     with pytest.raises(StepFailed, match="still not healthy") as caught:
         rollback.roll_back(context)
     assert caught.value.problem.outcome is Outcome.ROLLBACK_FAILED
+
+
+@pytest.mark.parametrize("probes", [[], [UNIT]], ids=["no probe", "one that failed before"])
+def test_a_guest_that_passes_no_probe_after_its_rollback_is_not_called_healthy(
+    tmp_path: Path, probes: list[Probe]
+) -> None:
+    play = Play(tmp_path, replace(PLAN, probes=probes))
+    play.target.works_with = ()
+    assert rollback.roll_back(prepared(play)).endswith("no probe has shown that it is healthy.")
 
 
 def test_rollback_needs_a_snapshot_and_a_plan_that_allows_it(tmp_path: Path) -> None:
