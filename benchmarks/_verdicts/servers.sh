@@ -92,14 +92,14 @@ imap_works() { ask --user "anna:$PASSWORD" "imap://$address/INBOX;MAILINDEX=1" |
 serve_ssh() {
     add_anna
     ssh-keygen -q -t ed25519 -N '' -f $STATE/key
-    write /home/anna/.ssh/authorized_keys <$STATE/key.pub
+    write ~anna/.ssh/authorized_keys <$STATE/key.pub
     start ssh
 }
 ssh_works() {
     [ "$(timeout 30 ssh -n -i $STATE/key -o BatchMode=yes -o StrictHostKeyChecking=accept-new "anna@$address" id -un)" = anna ]
 }
 
-serve_ftp() { add_anna; echo Welcome | write /home/anna/note; start vsftpd; }
+serve_ftp() { add_anna; echo Welcome | write ~anna/note; start vsftpd; }
 ftp_works() { ask --user "anna:$PASSWORD" "ftp://$address/note" | grep -q Welcome; }
 
 serve_bind() {
