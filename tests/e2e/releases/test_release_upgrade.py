@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.machine.release import readiness
 from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.support.release_lab import ANY_PHP, DATA, OLD_PHP, ReleaseGuest, add_guest, release_lab
+from tests.support.shells import SHELLS, lent
 
 #: Seconds for an upgrade; it takes a tenth of that on an idle machine.
 UPGRADE = 2400
@@ -45,6 +47,17 @@ def typed(site: Site, *words: str) -> tuple[int, str]:
 
 def snapshots(guest: ReleaseGuest) -> set[str]:
     return set(guest.lab.cluster.guests[guest.vmid].snapshots)
+
+
+def test_the_readiness_is_the_same_with_each_shell_and_awk(site: Site) -> None:
+    guest = add_guest(site.lab, site.post.vmid, OLD_PHP)
+    results = []
+    for shell in SHELLS:
+        with lent(site.container(guest.vmid).rootfs, shell):
+            checked = readiness.check(guest.target, None)
+        results.append(([check.name for check in checked.readiness.checks], checked.readiness.packages, checked.files))
+    assert "php-socket" in results[0][0]
+    assert results == [results[0]] * len(SHELLS)
 
 
 def test_a_guest_whose_site_answers_502_afterwards_is_refused_and_with_an_override_rolled_back(site: Site) -> None:
