@@ -43,7 +43,7 @@ TOPICS: dict[FindingKind, Topic] = {
     "no_health_check": Topic(
         "No health check",
         "system",
-        "A patch that breaks it would not be rolled back. After a repair, try again: nanny-ops patch NAME --dry-run",
+        "A patch that breaks it may not be rolled back. After a repair, try again: nanny-ops patch NAME --dry-run",
         "Whether the health check works is",
     ),
     "no_backup": Topic(

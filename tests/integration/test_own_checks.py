@@ -33,8 +33,8 @@ def add(folder: Path, name: str, text: str, mode: int = 0o755) -> Path:
     return folder / name
 
 
-def results(folder: Path, its_shell: list[str]) -> dict[str, tuple[int, str]]:
-    _sh, *arguments = shell.query("plugins", str(folder), seconds=1, max_output=1).argv
+def results(folder: Path, its_shell: list[str], *options: str) -> dict[str, tuple[int, str]]:
+    _sh, *arguments = shell.query("plugins", str(folder), *options, seconds=1, max_output=1).argv
     done = run([*its_shell, *arguments], timeout=TIME_LIMIT, env={"PATH": path_for(its_shell)})
     *rows, last = done.stdout.decode().splitlines()
     assert last == "end"
@@ -71,6 +71,13 @@ def test_nothing_runs_from_a_folder_that_another_user_may_replace(checks: Path) 
     add(checks, "good", f"#!/bin/sh\ntouch {checks}/ran\n")
     os.chown(checks.parent, NOBODY, NOBODY)
     assert results(checks, ["dash"])["good"][0] == 3
+    assert not (checks / "ran").exists()
+
+
+def test_the_daily_check_runs_none_and_names_those_that_cannot_run(checks: Path) -> None:
+    add(checks, "good", f"#!/bin/sh\ntouch {checks}/ran\n")
+    add(checks, "binary", "\x7fELF", 0o644)
+    assert list(results(checks, ["dash"], "--no-run")) == ["binary"]
     assert not (checks / "ran").exists()
 
 

@@ -127,7 +127,7 @@ class Planner:
         if known.trouble:
             return f"Its last check or patch ended with {known.trouble[:MAX_TROUBLE].rstrip('. ')}."
         if known.unreadable and any(probe.kind == "services" for probe in self._terms.policy.probes):
-            return f"The health check cannot read it. {known.unreadable}"
+            return f"Its health check does not work. {known.unreadable}"
         return "Its last patch failed." if own.has_failed else ""
 
     def _lacks(self, machine: Candidate) -> list[str]:

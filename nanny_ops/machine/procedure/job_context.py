@@ -47,6 +47,8 @@ class JobContext:
     no_pve: str = ""
     #: API of the cluster if the target is a Proxmox VE node.
     node_api: Api | None = None
+    #: Whether the target is the clone of a rehearsal.
+    is_clone: bool = False
     #: Mount point of the cluster file system.
     pmxcfs: Path = PMXCFS
     now: Callable[[], datetime] = clock.now

@@ -49,7 +49,7 @@ class Trial:
         """Give the clone a context of its own, with those probes that ask nothing but the guest itself."""
         self._context = context
         own = [one for one in context.plan.probes if _is_own(one) and one.kind != SERVICES.kind]
-        self._clone = _apart(context, "clone", pve, target, [SERVICES, *own])
+        self._clone = replace(_apart(context, "clone", pve, target, [SERVICES, *own]), is_clone=True)
 
     def boot(self) -> str:
         """Start the clone, take its baseline, and record what that lacks of the original. Raises StepFailed."""
@@ -132,6 +132,7 @@ class Trial:
         return [
             *(["sites that other machines serve"] if "remote" in look.web else []),
             *(f"probe {name}" for name in (*failing, *others)),
+            *(f"check {name}" for name, (code, _) in look.plugins.items() if code),
             *(f"hook {hook.script_id}" for hook in plan.hooks),
         ]
 

@@ -2,6 +2,7 @@
 
 import contextlib
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import msgspec
@@ -33,6 +34,13 @@ class Baseline:
     drawing: list[str] = field(default_factory=list)
     #: Why the target could not be read before the patch; ``before`` is empty then.
     unread: str = ""
+    #: Patterns of the services that the patch was told not to restart.
+    spared: list[str] = field(default_factory=list)
+
+    def spares(self, unit: str) -> bool:
+        """Return whether a service must not be restarted."""
+        names = (unit, unit.removesuffix(".service"))
+        return any(fnmatchcase(name, pattern) for name in names for pattern in self.spared)
 
 
 @dataclass(frozen=True)

@@ -32,7 +32,8 @@ class DrawnPorts:
         """Take a further look into account."""
         for name in {item.unit for item in before.served.items if item.kind == "port"}:
             unit, ports = look.find(name), _ports(look, name) - _ports(before, name)
-            if unit is None or not ports:
+            has_closed_one = any(port not in _OF_KERNEL for port in _ports(before, name) - _ports(look, name))
+            if unit is None or not ports or not has_closed_one:
                 continue
             start, earlier = _Start((look.boot, unit.pid), ports), self._starts.get(name)
             self._starts[name] = start

@@ -31,6 +31,8 @@ class Judgement:
     #: Whether a reboot and a further watch follow, and whether the old versions run again.
     reboot_follows: bool = False
     is_rolled_back: bool = False
+    #: Whether the target is a clone without a network.
+    is_clone: bool = False
     findings: list[Finding] = field(default_factory=list)
     result: str = ""
     reason: str = ""
@@ -72,6 +74,8 @@ class Judgement:
         self._unread_since = None
         self.course.add(look, at)
         self.findings = difference.find(self.course, look, self.unsteady)
+        if self.is_rolled_back or self.is_clone:
+            self.findings = [_without_doubts(one) for one in self.findings]
         open_ = self._open()
         self._since = {one.key: self._since.get(one.key, at) for one in open_}
         for one in open_:
@@ -164,3 +168,15 @@ def _result_of(due: list[Finding]) -> str:
     if any(one.weight == "weak" for one in due):
         return "degraded"
     return "unknown" if due else "healthy"
+
+
+def _without_doubts(finding: Finding) -> Finding:
+    """Return a note for what says nothing against a rollback, or against the patch of a clone.
+
+    That is a check which could not run before either, and what any restart may bring.
+    """
+    was_unchecked = finding.weight == "unknown" and not finding.patience
+    is_of_restart = finding.change.how == "deserted" or (finding.may_be_drawn and finding.weight == "weak")
+    if was_unchecked or is_of_restart:
+        return replace(finding, change=replace(finding.change, lost=False), weight="note")
+    return finding

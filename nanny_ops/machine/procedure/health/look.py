@@ -1,5 +1,6 @@
 """One look at a target: what it serves, how its services are doing, and whether they could start again."""
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -10,7 +11,7 @@ from nanny_ops.diagnosis.profile import Item, Profile
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks
 from nanny_ops.machine.procedure.health import container, shell, unit
-from nanny_ops.machine.procedure.health.asking.answer import Answer, Outcome
+from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
@@ -174,6 +175,11 @@ class Look:
         return {port: name for port, name in self._rows("activated", 2)}  # noqa: C416  the rows are lists
 
     @property
+    def address(self) -> str:
+        """Return the IPv4 address of the target's first interface; empty if it has none."""
+        return next((text for (text,) in self._rows("address", 1) if re.fullmatch(r"\d{1,3}(\.\d{1,3}){3}", text)), "")
+
+    @property
     def trusts_itself(self) -> bool:
         """Return whether fail2ban, if it runs, ignores the target's own addresses."""
         return not any(self._rows("guard", 1))
@@ -239,7 +245,7 @@ def queries(before: Look | None, *, prove: bool = False, read_only: bool = False
         shell.query("next_start", *(["--no-tests"] if read_only else []), seconds=90, max_output=48_000),
         shell.query("signs", seconds=30, max_output=18_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
-        shell.query("plugins", *([] if read_only else [PLUGINS]), seconds=160, max_output=12_000),
+        shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
         *([containers] if before is None or before.engine else []),
     ]
 

@@ -13,11 +13,12 @@ def record(context: JobContext) -> None:
     if not context.job.tries_health_check or context.cancelled:
         return
     try:
-        look.parse(target_query.run_queries(context.target, look.queries(None, read_only=True)))
+        seen = look.parse(target_query.run_queries(context.target, look.queries(None, read_only=True)))
     except MachineError as error:
         context.remember(unreadable=str(error))
     else:
-        context.remember(unreadable="")
+        faults = [f"Its check {name} cannot run: {why}." for name, (_code, why) in seen.plugins.items()]
+        context.remember(unreadable=" ".join(faults))
 
 
 def recorded(context: JobContext) -> str | None:

@@ -12,6 +12,7 @@ if [ -d /run/systemd/system ]; then
         $0 == "" { for (port in ports) print "activated\ttcp/" port "\t" (service != "" ? service : name); split("", ports); service = "" }' || exit
 fi
 if grep -rqsiE '^[[:space:]]*ignoreself[[:space:]]*[=:][[:space:]]*(false|no|off|0)' /etc/fail2ban; then printf 'guard\tdistrusts_itself\n'; fi
+ip -4 -o address show scope global | awk 'NR == 1 { sub(/\/.*/, "", $4); print "address\t" $4 }'
 runs() { grep -qsx "$1" /proc/[0-9]*/comm; }
 zones() { awk -v program="$1" '{ sub(/\.$/, "", $1) } $1 != "" && $1 !~ /^(localhost|(0|127|255)\.in-addr\.arpa)$/ && ++count <= 20 { print "zone\t" program "\t" $1 }'; }
 if [ "${1:-}" = --all ]; then
@@ -32,7 +33,9 @@ ask() { # protocol, socket, and a command that prints the name of each step that
         *) problem="its client ends with exit code $code" words=$(printf '%s' "$said" | tr '\t\n' '  ' | cut -c 1-400) ;;
     esac
     printf 'answer\t%s\t%s\tanswers a query\t%s\t%s\n' "$protocol" "$socket" "$problem" "$words"
-    [ $code != 0 ] || printf '%s\n' "$said" | grep -E '^(accepts writes|has the database .*)$' | tr '\t' ' ' | head -n 40 |
+    [ $code != 0 ] || printf '%s\n' "$said" | tr '\t' ' ' | awk '/^accepts writes$/ { print }
+        /^has the database / { names[++count] = $0 }
+        END { if (count > 40) print "has many databases"; else for (i = 1; i <= count; i++) print names[i] }' |
         while read -r step; do printf 'answer\t%s\t%s\t%.100s\t\t\n' "$protocol" "$socket" "$step"; done
 }
 for socket; do

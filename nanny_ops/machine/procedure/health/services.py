@@ -84,6 +84,8 @@ class Services:
             elif unit.is_up and (finding := self._next_start(item, old, unit)):
                 yield finding
         passed = self.before.checks
+        if not self.before.has_signs:  # an earlier release did not look behind "#!/usr/bin/env"
+            passed = {key: problem for key, problem in passed.items() if key[1] != "program"}
         for (name, kind), problem in self.now.checks.items():
             if problem and passed.get((name, kind)) == "":
                 is_awake = self.now.served.find("service", name) is not None

@@ -14,6 +14,8 @@ from nanny_ops.protocol.text.plural import counted
 
 #: Seconds since its last error for which a log file counts as still getting errors.
 ERRING = 30
+#: So many clients of an unknown service may have been on a visit.
+VISITORS = 2
 #: Services whose logs are full of strangers' errors.
 _OF_STRANGERS = re.compile(r"sshd?\.|fail2ban|crowdsec")
 
@@ -33,20 +35,22 @@ def complaints(course: Course, now: Look) -> Iterator[Finding]:
     before = course.before
     if not course.up_since or not before.has_signs:
         return
+    # A web server logs an error for each look at a page that it refuses.
+    asked = {page.port.unit for page in pages.choose(before)}
     services = [item for item in before.served.items if item.kind == "service" and not _OF_STRANGERS.match(item.name)]
     for path, at in course.erring_at.items():
         if path in before.erring or path not in now.erring or (course.last_at or 0) - at > ERRING:
             continue
         are_new = now.erring[path].third_last >= before.logs.get(path, 0)
         owner = next((item for item in services if item.works and is_log_of(item.name, path)), None)
-        if are_new and owner:
+        if are_new and owner and owner.name not in asked:
             yield loss(owner, "changed", f"keeps writing errors to {path}, unlike before the patch", "weak", RETRYING)
 
 
 def is_log_of(name: str, path: str) -> bool:
     """Return whether a log file is named after a service."""
-    stems = {re.sub(r"[^a-z].*", "", name.lower()), name.removeprefix(SUPERVISED)} - {""}
-    return any(stem in path.removeprefix("/var/log") for stem in stems)
+    stems = {re.sub(r"[^a-z].*", "", name.lower()), name.removeprefix(SUPERVISED).removesuffix(".service")}
+    return any(stem in path.removeprefix("/var/log") for stem in stems if len(stem) > 2)
 
 
 def _stopped(before: Look, now: Look) -> Iterator[Finding]:
@@ -74,7 +78,6 @@ def _of_port(course: Course, now: Look, port: Item) -> Finding | None:
     if (protocol and not protocol.keeps_clients) or any(page.port == port for page in pages.choose(course.before)):
         return None
     predicate = f"had {counted(old.clients, 'client')} before the patch, and has had none since"
-    # One connection to an unknown service may have been a visit.
-    if protocol or old.clients > 1:
+    if protocol or old.clients > VISITORS:
         return loss(port, "deserted", predicate, "weak", SILENT)
     return note(port, "changed", predicate)

@@ -136,13 +136,16 @@ class Watcher:
             unsteady,
             reboot_follows=self._stage == "after" and context.journal.facts.reboot_follows,
             is_rolled_back=self._stage != "after",
+            is_clone=context.is_clone,
         )
 
     def _keep_baseline(self, before: Look) -> None:
         context = self._context
         starts = "--restart-services" in context.job.argv or bool(context.journal.facts.image_work)
         until = context.now().timestamp() + STARTS_FOR if starts else 0
-        baseline = Baseline(order_id=context.job.job_id, before=before, starts_until=until)
+        excepted = [word.partition("=")[2] for word in context.job.argv if word.startswith("--restart-except=")]
+        spared = [pattern for patterns in excepted for pattern in patterns.split(",")]
+        baseline = Baseline(order_id=context.job.job_id, before=before, starts_until=until, spared=spared)
         boot_services = list(before.served.boot_services)
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
 
@@ -188,7 +191,7 @@ class Watcher:
             judgement.course.started.update(names)
             target_query.run_queries(self._context.target, [shell.query("start", *names, seconds=90, max_output=1)])
             self._context.notes.append(f"Found down, and started once more: {profile.listed(names, ', ')}.")
-        if names := judgement.to_restart():
+        if names := [name for name in judgement.to_restart() if self._baseline and not self._baseline.spares(name)]:
             judgement.course.ports.restarted.update(names)
             query = shell.query("start", "--running", *names, seconds=90, max_output=1)
             target_query.run_queries(self._context.target, [query])

@@ -9,8 +9,9 @@ import msgspec
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_network, target_query
-from nanny_ops.machine.procedure.health.asking import certificate, client, questions
-from nanny_ops.machine.procedure.health.asking.answer import Answer, Outcome
+from nanny_ops.machine.procedure.health import certificate
+from nanny_ops.machine.procedure.health.answer import Answer, Outcome
+from nanny_ops.machine.procedure.health.asking import client, questions
 from nanny_ops.machine.procedure.health.asking.client import Exchange, Result
 from nanny_ops.machine.procedure.health.asking.protocols import DNS, TLS
 from nanny_ops.machine.procedure.health.asking.questions import Question
@@ -94,7 +95,7 @@ def to_answer(question: Question, result: Result, seen: Look) -> Answer:
     """Return the answer in the client's result. Raises MachineError."""
     protocol, steps = question.protocol, dict[str, Outcome]()
     for name, problem, said in result.steps:
-        is_firm = not steps or name in protocol.firm or (protocol is DNS and name.startswith("serves"))
+        is_firm = _is_firm(question, name, is_first=not steps)
         words = _printable(protocol.explain(said) if protocol.explain else said) if problem and said else ""
         steps["completes a handshake" if protocol is TLS else name] = Outcome(problem, words, is_firm)
     heard = "".join(said for _name, problem, said in result.steps if not problem)
@@ -107,6 +108,15 @@ def to_answer(question: Question, result: Result, seen: Look) -> Answer:
         server_name=question.site,
         process=_process(question, seen),
     )
+
+
+def _is_firm(question: Question, step: str, *, is_first: bool) -> bool:
+    """Return whether the failure of a step is firm evidence, and so no other machine can be its cause."""
+    if question.protocol is TLS:  # it may be passed on; its page tells more
+        return False
+    if question.protocol is DNS and not is_first:  # PowerDNS has its zones in a database
+        return step.startswith("serves") and question.port.program != "pdns_server"
+    return is_first or step in question.protocol.firm
 
 
 def _printable(said: str) -> str:

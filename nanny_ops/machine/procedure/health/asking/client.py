@@ -82,8 +82,8 @@ class Client:
                 self.steps.append((name, "", ""))
         except socket.timeout:  # noqa: UP041  it is TimeoutError only from Python 3.10
             self.steps.append((name, "it gives no answer in time", self.unread[:MAX_SAID]))
-        except OSError as error:
-            why = getattr(error, "reason", "") or error.strerror or error
+        except (OSError, ValueError) as error:  # the latter for a server name that is none
+            why = getattr(error, "reason", "") or getattr(error, "strerror", "") or error
             self.steps.append((name, f"the connection fails ({str(why).lower()[:100]})", self.unread[:MAX_SAID]))
         else:
             self.leave()

@@ -20,13 +20,16 @@ class Protocol:
     name: str
     #: A pattern for the names of programs, and of the units that systemd starts for a socket.
     programs: str
-    #: Empty for a program that speaks nothing else, on whichever port.
     ports: tuple[int, ...]
     steps: tuple[Step, ...]
     goodbye: str = ""
     #: Ports on which TLS comes first.
     tls_ports: tuple[int, ...] = ()
     is_udp: bool = False
+    #: Whether its programs speak nothing else, so that the number of a port does not matter.
+    on_any_port: bool = False
+    #: Whether its servers commonly answer only some addresses.
+    limits_sources: bool = False
     firm: tuple[str, ...] = (STARTS_TLS,)
     #: A pattern for what the replies offer, such as the databases of a directory; each match must stay.
     offers: str = ""
@@ -90,11 +93,12 @@ _SMB_NEGOTIATE = "\0\0\0\x6c\xfeSMB\x40" + "\0" * 59 + "\x24\0\4\0\1" + "\0" * 3
 
 DNS = Protocol(
     "DNS",
-    r"named|bind9|unbound|dnsmasq|pihole-FTL|AdGuardHome|pdns_server|pdns_recursor|nsd.*|knotd|kresd|coredns|blocky",
+    r"named|bind9|unbound|dnsmasq|pihole-FTL|AdGuardHome|pdns_server|pdns_recursor|nsd.*|knotd|kresd|blocky",
     (53,),
     # Resolvers answer for this name by themselves.
     (dns_step("answers", "localhost", 1, ""), dns_step("resolves localhost", "localhost", 1, r".[\x00\x20\x80\xa0]")),
     is_udp=True,
+    limits_sources=True,
     counted_by="guard",
     explain=_dns_status,
 )
@@ -140,12 +144,13 @@ PROTOCOLS = (
     ),
     Protocol(
         "SSH",
-        r"sshd?|dropbear",
-        (),
+        r"sshd|ssh\.service|dropbear",
+        (22,),
         (
             Step("greets", "", r"(?m)^SSH-(2\.0|1\.99)-.*\n"),
             Step("begins the key exchange", "SSH-2.0-nanny_ops_health_check\r\n", r"(?s)\A.{5}\x14"),
         ),
+        on_any_port=True,
         firm=("begins the key exchange",),
         counted_by="guard",
     ),
@@ -168,19 +173,22 @@ PROTOCOLS = (
     Protocol(
         "PostgreSQL",
         r"postgres|postmaster",
-        (),
+        (5432,),
         # Asked for a password, the client leaves, as pg_isready does.
         (Step("lets a client begin its login", f"\0\0\0{chr(4 + len(_PG_LOGIN))}{_PG_LOGIN}", r"\AR", r"\AE"),),
+        on_any_port=True,
+        limits_sources=True,
         explain=_postgres_error,
     ),
     Protocol(
         "PostgreSQL's TLS",
         r"postgres|postmaster",
-        (),
+        (5432,),
         (
             Step("answers", "\0\0\0\x08\x04\xd2\x16\x2f", r"(?=[SN])"),
             Step(STARTS_TLS, "", r"\AS", r"\AN", starts_tls=True),
         ),
+        on_any_port=True,
     ),
     Protocol(
         "Redis",
@@ -193,6 +201,7 @@ PROTOCOLS = (
             Step("accepts writes", "SET nanny-ops-health-check 1\r\n", r"\A\+QUEUED.*\n", r"\n", offer=r"\+OK\r\n\Z"),
         ),
         "DISCARD\r\n",
+        limits_sources=True,
     ),
     Protocol("memcached", r"memcached", (11211,), (Step("answers", "version\r\n", r"\AVERSION .*\n", r"\n"),)),
     Protocol(

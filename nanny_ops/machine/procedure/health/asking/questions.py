@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import pages
@@ -13,6 +13,8 @@ from nanny_ops.machine.procedure.health.look import Look
 #: Maximum number of questions in a look, and of zones that a DNS server is asked for.
 MAX_QUESTIONS, MAX_ZONES = 32, 5
 _GUARDS = re.compile(r"(fail2ban|sshguard|crowdsec)(\.service)?")
+#: Beside the proxies of pages, these pass a connection on, perhaps to another machine.
+_RELAYS = re.compile(r"|systemd.*|nginx|socat|stunnel.*|sshd?|rinetd|sslh.*|xinetd|inetd|pgbouncer")
 _ZONE = re.compile(r"([A-Za-z0-9_-]{1,63}\.){0,10}[A-Za-z0-9_-]{1,63}")
 
 
@@ -23,12 +25,16 @@ class Question:
     protocol: Protocol
     port: Item
     unit: str
+    address: str
     site: str = ""
+    is_from_network: bool = False
 
     @property
     def name(self) -> str:
         """Return what identifies it, such as ``SMTP on port 25``."""
         name = f"{self.protocol.name} on port {self.port.name[4:]}"
+        if self.is_from_network:
+            return f"{name} for the network"
         return f"{name} for {self.site}" if self.site else name
 
     def exchange(self, before: Look) -> Exchange:
@@ -39,8 +45,7 @@ class Question:
         if protocol is DNS and (zones := self._zones(before)):
             # A server for its own zones may refuse any other name, which its guard counts.
             steps = [zones[0]._replace(name=steps[0].name, good=steps[0].good), *zones]
-        address = pages.local_address(self.port)
-        return Exchange(address, number, steps, protocol.goodbye, protocol.is_udp, is_tls, self.site)
+        return Exchange(self.address, number, steps, protocol.goodbye, protocol.is_udp, is_tls, self.site)
 
     def _zones(self, before: Look) -> list[Step]:
         names = [zone for program, zone in before.zones if self.port.program.startswith(program)]
@@ -49,9 +54,11 @@ class Question:
 
 def choose(look: Look) -> list[Question]:
     """Return the questions for the ports whose protocol is known, and for the certificates of the pages."""
-    found = [question for question in _known(look) if _is_harmless(question, look)]
+    known = [*_known(look)]
+    known += [other for question in known for other in _from_the_network(question, look)]
+    found = [question for question in known if _is_harmless(question, look)]
     secure = [page for page in pages.choose(look) if page.url.startswith("https:")]
-    found += [Question(TLS, page.port, page.port.unit, page.site) for page in secure]
+    found += [Question(TLS, page.port, page.port.unit, page.address, page.site) for page in secure]
     return found[:MAX_QUESTIONS]
 
 
@@ -59,15 +66,16 @@ def knocks(before: Look, now: Look) -> list[Question]:
     """Return a connection without a byte for each other port that has no clients, and had none.
 
     It stays in the port's queue if nobody accepts it. A port with a client is left alone, since some servers drop
-    that client for the next.
+    that client for the next. So is one on loopback, which may only be a lock against a second instance.
     """
     known = {question.port.name for question in _known(now)} | {page.port.name for page in pages.choose(now)}
     found = []
     for port in now.served.items:
         traffic = [look.traffic.get(port.name) for look in (before, now)]
         is_idle = all(one is not None and not one.clients and not one.waiting for one in traffic)
-        if is_idle and port.unit and port.name not in known and port.program not in ("", "systemd", "docker-proxy"):
-            found.append(Question(KNOCK, port, port.unit))
+        is_relay = port.program in pages.PROXIES or _RELAYS.fullmatch(port.program)
+        if is_idle and port.unit and port.name not in known and not (is_relay or port.on_loopback):
+            found.append(Question(KNOCK, port, port.unit, pages.local_address(port)))
     return [question for question in found if _is_harmless(question, now)][:MAX_QUESTIONS]
 
 
@@ -82,23 +90,32 @@ def _known(look: Look) -> Iterator[Question]:
             continue
         program, unit = port.program, port.unit
         if program == "systemd":
-            unit = look.activated.get(port.name, "")
-            program = unit.removesuffix(".service")
-        # A port that sshd forwards for a login belongs to no service.
-        if not unit and look.has_systemd:
-            continue
+            program = unit = look.activated.get(port.name, "")
         for protocol in PROTOCOLS:
-            numbers = (*protocol.ports, *protocol.tls_ports)
-            has_port = port.name.startswith("udp/") == protocol.is_udp and (
-                not numbers or int(port.name[4:]) in numbers
-            )
-            if has_port and re.fullmatch(protocol.programs, program):
-                yield Question(protocol, port, unit)
+            if re.fullmatch(rf"({protocol.programs})(\.service)?", program) and _has_port(protocol, port, unit):
+                yield Question(protocol, port, unit, pages.local_address(port))
+
+
+def _has_port(protocol: Protocol, port: Item, unit: str) -> bool:
+    if port.name.startswith("udp/") != protocol.is_udp:
+        return False
+    if int(port.name[4:]) in (*protocol.ports, *protocol.tls_ports):
+        return True
+    # The ports that sshd forwards for a login belong to no service, or are on loopback.
+    return protocol.on_any_port and bool(unit) and not (protocol.name == "SSH" and port.on_loopback)
+
+
+def _from_the_network(question: Question, look: Look) -> Iterator[Question]:
+    """Yield the same question at the target's own address, since a server may come to answer only loopback."""
+    hosts = set(question.port.state.split(","))
+    listens = bool(hosts & {"0.0.0.0", "::", look.address})  # noqa: S104  nothing is bound
+    if question.protocol.limits_sources and look.address not in ("", question.address) and listens:
+        yield replace(question, address=look.address, is_from_network=True)
 
 
 def _is_harmless(question: Question, look: Look) -> bool:
     """Return whether nobody would count the connection against its source; guards trust loopback unless told not to."""
-    is_loopback = pages.local_address(question.port).startswith(("127.", "::1"))
+    is_loopback = question.address.startswith(("127.", "::1"))
     if question.protocol.counted_by == "server":
         return is_loopback
     is_guarded = any(item.kind == "service" and _GUARDS.fullmatch(item.name) for item in look.served.items)

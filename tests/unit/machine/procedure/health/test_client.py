@@ -37,3 +37,10 @@ def test_the_client_and_its_longest_exchanges_fit_into_one_call_of_a_virtual_mac
     ast.parse(source, feature_version=(3, 8))
     longest = max(len(json.dumps(Exchange("::1", 1, list(one.steps), one.goodbye))) for one in PROTOCOLS)
     assert len(source) + caller.PER_CALL * longest < MAX_ARGUMENTS_OF_VM
+
+
+def test_a_server_name_that_is_none_fails_only_its_own_exchange() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        exchange = Exchange("127.0.0.1", server.getsockname()[1], [], is_tls=True, server_name="www..example.org")
+        ((_step, problem, _said),) = client.hold(exchange).steps
+    assert problem.startswith("the connection fails")

@@ -98,3 +98,12 @@ def test_a_dry_run_tries_the_health_check_if_it_is_asked_to(
     workflow = play.workflow()
     workflow.context.job = replace(workflow.context.job, tries_health_check=is_asked)
     assert workflow.report(workflow.run_plain(seal="", began="")).unreadable == said
+
+
+def test_a_dry_run_finds_a_check_of_the_admin_that_can_never_run(tmp_path: Path) -> None:
+    play = Play(tmp_path, dry_run=True)
+    fail(play, "checks.d", ended(0, b"plugin\tshop\t3\tit is not executable\nend\n"))
+    workflow = play.workflow()
+    workflow.context.job = replace(workflow.context.job, tries_health_check=True)
+    report = workflow.report(workflow.run_plain(seal="", began=""))
+    assert report.unreadable == "Its check shop cannot run: it is not executable."

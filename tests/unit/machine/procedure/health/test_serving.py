@@ -5,9 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.machine.procedure.health.asking import certificate, differences, questions
-from nanny_ops.machine.procedure.health.asking.answer import Answer, Outcome
-from nanny_ops.machine.procedure.health.asking.certificate import Certificate
+from nanny_ops.machine.procedure.health import certificate
+from nanny_ops.machine.procedure.health.answer import Answer, Outcome
+from nanny_ops.machine.procedure.health.asking import differences, questions
+from nanny_ops.machine.procedure.health.certificate import Certificate
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import STEADY, Judgement
@@ -94,9 +95,9 @@ SIGNS = {
     "nobody accepts": ([traffic(0, 0)], lambda at: [traffic(1, 0)], "degraded"),
     "it accepts late": ([traffic(0, 0)], lambda at: [traffic(int(at < 60), 0)], "healthy"),
     "nobody accepted before": ([traffic(3, 0)], lambda at: [traffic(1, 0)], "healthy"),
-    "its clients stay away": ([traffic(0, 2)], lambda at: [traffic(0, 0)], "degraded"),
-    "a client comes back for a while": ([traffic(0, 2)], lambda at: [traffic(0, int(200 < at < 230))], "healthy"),
-    "one visitor has gone": ([traffic(0, 1)], lambda at: [traffic(0, 0)], "healthy"),
+    "its clients stay away": ([traffic(0, 3)], lambda at: [traffic(0, 0)], "degraded"),
+    "a client comes back for a while": ([traffic(0, 3)], lambda at: [traffic(0, int(200 < at < 230))], "healthy"),
+    "two visitors have gone": ([traffic(0, 2)], lambda at: [traffic(0, 0)], "healthy"),
     "its file keeps getting errors": ([], lambda at: [erring(at)], "degraded"),
     "its file got errors at the restart": ([], lambda at: [erring(0)], "healthy"),
     "its file had errors before": ([erring(-500)], lambda at: [erring(at)], "healthy"),
@@ -192,11 +193,17 @@ def test_a_port_is_asked_only_if_its_program_and_its_number_are_known() -> None:
         "tcp/16379 0.0.0.0 redis-server redis.service",
         "tcp/2222 0.0.0.0 sshd ssh.service",
         "tcp/8022 0.0.0.0 sshd -",
+        "tcp/8023 127.0.0.1 sshd ssh.service",
+        "tcp/8024 0.0.0.0 ssh autossh.service",
+        "tcp/22 :: systemd -",
         "tcp/143 :: systemd -",
         "tcp/3306 198.51.100.2 mariadbd mariadb.service",
     ]
-    found = asked(*(f"port {port}" for port in ports), more=("activated\ttcp/143\tdovecot.service",))
-    assert found == ["SMTP on port 25", "SSH on port 2222", "IMAP on port 143"]
+    found = asked(
+        *(f"port {port}" for port in ports),
+        more=("activated\ttcp/143\tdovecot.service", "activated\ttcp/22\tssh.service"),
+    )
+    assert found == ["SMTP on port 25", "SSH on port 2222", "SSH on port 22", "IMAP on port 143"]
 
 
 def test_what_a_guard_would_count_is_asked_only_from_an_address_that_it_trusts() -> None:
@@ -212,6 +219,8 @@ def test_a_port_with_a_client_gets_no_connection() -> None:
     assert [question.name for question in questions.knocks(idle, idle)] == ["TCP on port 7000"]
     assert questions.knocks(busy, idle) == []
     assert questions.knocks(idle, busy) == []
+    relay = server(program="haproxy", rows=[traffic(0, 0)])
+    assert questions.knocks(relay, relay) == []
 
 
 def test_a_service_that_refused_before_counts_as_only_seen_running() -> None:
@@ -219,3 +228,40 @@ def test_a_service_that_refused_before_counts_as_only_seen_running() -> None:
     assert differences.coverage(serving, serving) == (["app.service (SMTP)", "the check shop"], [])
     refusing = server(steps={"greets": Outcome("it refuses")})
     assert differences.coverage(refusing, refusing) == ([], ["app.service"])
+
+
+def test_a_server_that_may_limit_its_sources_is_asked_at_the_targets_own_address_too() -> None:
+    ports = ("port udp/53 0.0.0.0 unbound unbound.service", "port tcp/6379 127.0.0.1 redis-server redis.service")
+    found = asked(*ports, more=("address\t198.51.100.2",))
+    assert found == ["DNS on port 53", "Redis on port 6379", "DNS on port 53 for the network"]
+
+
+def test_the_errors_that_a_web_server_logs_for_each_look_are_no_complaint() -> None:
+    before = look(rows=["signs"], page="403,", **OLD)
+    assert watch(before, lambda at: look(at, page="403,", rows=["signs", erring(at)]))[0] == "healthy"
+
+
+@pytest.mark.parametrize("how", ["is_rolled_back", "is_clone"])
+def test_a_check_that_never_ran_and_absent_clients_say_nothing_against_a_rollback_or_a_clone(how: str) -> None:
+    unrunnable = "plugin\tshop\t3\tit is not executable"
+    judgement = Judgement(Course(server(rows=[unrunnable, traffic(0, 5)], **OLD)), 0, **{how: True})
+    judgement.see(server(100, rows=[unrunnable, traffic(0, 0)]), 100)
+    assert judgement.result == "healthy"
+    assert not any(change.lost for change in judgement.changes)
+
+
+def test_a_port_of_the_kernel_that_another_service_draws_excuses_no_moved_port() -> None:
+    course = Course(server(port=8080, rows=[traffic(0, 0, 40_000)], **OLD))
+    course.add(server(port=8080, rows=[traffic(0, 0, 40_001)], **OLD), 0)
+    course.add(server(port=8081, rows=[traffic(0, 0, 45_000)]), 1)
+    assert course.ports.drawing == set()
+
+
+def test_databases_that_are_too_many_to_list_are_not_compared() -> None:
+    few = Answer(protocol="MySQL", unit="", steps={"answers a query": GOOD, "has the database shop": Outcome()})
+    many = replace(few, steps={"answers a query": GOOD, "has many databases": Outcome()})
+    assert many.worsening(few, 0) is None
+    assert few.worsening(many, 0) is None
+    assert (
+        replace(few, steps={"answers a query": GOOD}).worsening(few, 0).predicate == "no longer has the database shop"
+    )

@@ -3,8 +3,11 @@
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from nanny_ops.machine.procedure.health.asking import certificate
-from nanny_ops.machine.procedure.health.asking.certificate import Certificate
+from nanny_ops.machine.procedure.health import certificate
+from nanny_ops.machine.procedure.health.certificate import Certificate
+
+#: The step that ``servers.sh`` prints in place of more than 40 databases.
+MANY_DATABASES = "has many databases"
 
 
 class Outcome(NamedTuple):
@@ -43,6 +46,8 @@ class Answer:
     def worsening(self, old: "Answer", now: float) -> Worsening | None:
         """Return the first thing that worked in an earlier answer and no longer does; ``now`` is the target's clock."""
         for name, before in old.steps.items():
+            if self._is_uncompared(name, old):
+                continue
             if before.problem or (name in self.steps and not self.steps[name].problem):
                 continue
             failed = self.steps.get(name) or self._last_failure()
@@ -52,6 +57,10 @@ class Answer:
             predicate = certificate.worsening(old.certificate, self.certificate, self.server_name, now)
             return Worsening(predicate, "", is_firm=False) if predicate else None
         return None
+
+    def _is_uncompared(self, step: str, old: "Answer") -> bool:
+        """Return whether a step names a database, and one of two answers has too many of those to list them."""
+        return step.startswith("has ") and MANY_DATABASES in (*old.steps, *self.steps)
 
     def _last_failure(self) -> Outcome:
         """Return the failure that has ended the exchange early; an empty outcome if none has."""
