@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
+from functools import cache
 
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -100,10 +101,13 @@ def choose(
     """
     ranges, excluded_ranges = _ranges("select", wanted), _ranges("exclude", unwanted)
     found, excludes = SelectionResult([], []), _has_criteria(unwanted)
+    rebooting = cache(lambda: selection_store.rebooting(tx, team_id))
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
         if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
         reason = _skip_reason(candidate, wanted, start_stopped=start_stopped)
+        if reason and reason[0] == "stopped" and candidate.place in rebooting():
+            reason = _skip_reason(candidate, wanted, start_stopped=True)
         if excludes and _matches_any(candidate, unwanted, excluded_ranges):
             reason = ("excluded", "It matches an exclusion.")
         if reason is None:

@@ -126,6 +126,10 @@ class Availability:
             return "in an unknown state"
         return "" if machine.guest.status == "running" else machine.guest.status
 
+    def is_off(self, machine: Candidate) -> bool:
+        """Return whether a guest is stopped, and no order is at work that will start it again."""
+        return self.down_reason(machine) == "stopped" and not self._is_busy(machine)
+
     def obstacle(self, machine: Candidate, step: str) -> Obstacle | None:
         """Return why a target may not be patched or rebooted now."""
         if machine.place[0] in self._in_maintenance:

@@ -129,7 +129,7 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
     machine = fleet.find(target.place)
     if machine is None:
         update(run, target, state="skipped", reason=GONE)
-    elif fleet.down_reason(machine) == "stopped" and target.step == "patch" and not run.request.policy.start_stopped:
+    elif target.step == "patch" and not run.request.policy.start_stopped and fleet.is_off(machine):
         update(run, target, state="skipped", reason="It is stopped.")
     elif locked := lock.find(run, target, machine):
         update(run, target, **_await_lock(run, target, locked))

@@ -7,10 +7,10 @@ from itertools import starmap
 from operator import attrgetter
 from typing import NamedTuple
 
-from sqlalchemy import or_, select, true
+from sqlalchemy import func, or_, select, true
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import agents
+from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests, nodes, reporters
 from nanny_ops.control.fleet.store import patch_status_store
@@ -166,3 +166,13 @@ def systems(tx: Tx, teams: Collection[str]) -> dict[str, str]:
     chosen = guests.c.team_id.in_(teams) & (guests.c.kind == "qemu")
     rows = tx.connection.execute(select(guests.c.id, system.label("system")).where(chosen))
     return {row.id: row.system for row in rows if row.system}
+
+
+def rebooting(tx: Tx, team_id: str) -> set[tuple[str, str]]:
+    """Return the scope and target of each reboot that is under way."""
+    query = (
+        select(func.coalesce(agents.c.cluster_pk, agents.c.id), operations.c.target)
+        .join(agents, agents.c.id == operations.c.agent_id)
+        .where(operations.c.status == "running", operations.c.kind == "reboot", operations.c.team_id == team_id)
+    )
+    return {(scope, target) for scope, target in tx.connection.execute(query)}

@@ -59,6 +59,23 @@ def test_moved_guest_is_followed_and_stopped_or_deleted_ones_are_skipped(sim: Si
     assert sim.targets(key)["db"].node == "pve3"
 
 
+@pytest.mark.parametrize("is_stopped_at_first", [True, False])
+def test_a_guest_that_another_rollout_is_rebooting_is_waited_for(
+    sim: SimulatedFleet, is_stopped_at_first: bool
+) -> None:
+    sim.start(select={"names": ["db"]}, reboot="always")
+    sim.run(70)
+    assert sim.begun("reboot") == ["db"]
+    sim.report("db", status="stopped" if is_stopped_at_first else "running")
+    key = sim.start(select={"names": ["db"]})
+    sim.report("db", status="stopped")
+    sim.run(10)
+    assert sim.targets(key)["db"].reason == "db is being patched or rebooted."
+    sim.report("db", status="running")
+    sim.run()
+    assert sim.targets(key)["db"].state == "succeeded"
+
+
 @pytest.mark.parametrize(("restarts", "state"), [(True, "failed"), (False, "succeeded")])
 def test_a_service_must_come_back_after_the_reboot(sim: SimulatedFleet, restarts: bool, state: str) -> None:
     for name in ("db", "mail"):
