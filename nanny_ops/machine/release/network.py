@@ -20,7 +20,8 @@ PATIENCE, PAUSE = 120, 10
 #: Maximum number of addresses and routes that are compared.
 MAX_ITEMS = 100
 _QUERY = """ip -o address show scope global || exit
-ip -4 -o route | head -n 200 | sed 's/^/route4 /'
+routes=$(ip -4 -o route) || exit
+echo "$routes" | head -n 200 | sed 's/^/route4 /'
 ip -6 -o route | head -n 200 | sed 's/^/route6 /'
 for key in ipv4/ip_forward ipv6/conf/all/forwarding; do echo "forwarding $key $(cat /proc/sys/net/$key)"; done
 """

@@ -119,7 +119,8 @@ class Client:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-        secured = context.wrap_socket(self.connection, server_hostname=self.exchange.server_name or None)
+        name = self.exchange.server_name.encode("idna")  # wrap_socket would leave its socket open if this fails
+        secured = context.wrap_socket(self.connection, server_hostname=name or None)
         self.connection = secured
         self.certificate = ssl.DER_cert_to_PEM_cert(secured.getpeercert(binary_form=True) or b"")[:MAX_REPLY]
 
