@@ -45,6 +45,8 @@ function end_unit(    name, enabled, job, state) {
         if (job && has["SubState"] != "exited") passing[name] = 1
     } else if (has["TriggeredBy"] != "" || has["Transient"] == "yes" || has["BusName"] != "" && !enabled) {
         state = "on_demand"; idles[name] = has["Transient"] != "yes"
+        # One that is enabled too, as MariaDB is, keeps the sockets that it has opened itself.
+        closes[name] = idles[name] && !enabled
     } else state = state == "activating" ? "starting" : "running"
     if (state != "" && name ~ /\.timer$/) { if (state == "running") add("timer", name, state, 0) }
     else if (state != "" && name != "" && name !~ incidental) add("service", name, state, has["MainPID"] "")
@@ -105,7 +107,7 @@ file ~ /^net\/(tcp|udp)/ && $4 == (file ~ /tcp/ ? "0A" : "07") {
     addresses[name] = addresses[name] "," host
     add("port", name, substr(addresses[name], 2), pid)
 }
-file == "net/unix" && $4 == "00010000" && lasts($7, 1) && !idles[unit[holder[$7]]] {
+file == "net/unix" && $4 == "00010000" && lasts($7, 1) && !closes[unit[holder[$7]]] {
     name = $8; sub(/^\/var\/run\//, "/run/", name)
     if (name !~ /^\/(run|var\/(lib|opt|www)|opt|srv|home)\/|^\/tmp\/([^\/]*\.sock|\.s\.PGSQL\.[0-9]+)$/) next
     if (name ~ /^\/run\/(user|systemd|udev|docker|containerd\/s|screen|credentials|nanny[^\/]*)\/|\/\.[^s]/) next
