@@ -14,6 +14,7 @@ from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.orders.store.output_store import Outputs
 from release.archive import unpack
+from tests.support.programs import need_program
 
 #: Database and outputs that a control plane of release ad1c663 left behind, and an instant shortly after.
 RECORDED = Path(__file__).parents[4] / "recorded" / "plane-0020.tar.xz"
@@ -22,6 +23,7 @@ THEN = datetime(2026, 12, 18, 16, 10, tzinfo=UTC)
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
+    need_program("xz")
     unpack(RECORDED, tmp_path)
     return tmp_path
 

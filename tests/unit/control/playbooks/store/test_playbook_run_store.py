@@ -19,6 +19,7 @@ from nanny_ops.control.playbooks.kind import KIND
 from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.protocol.text.clock import EPOCH
 from release.archive import unpack
+from tests.support.programs import need_program
 from tests.unit.control.conftest import emptied
 from tests.unit.control.orders.store.test_order_events import RECORDED, THEN
 from tests.unit.control.playbooks.test_runs import OK
@@ -35,6 +36,7 @@ RUNNING = {
 @pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)])
 def released(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Database]:
     """Return the recorded database with the second run, or a copy of its rows in PostgreSQL."""
+    need_program("xz")
     unpack(RECORDED, tmp_path)
     database, tables = Database(sqlite_url(tmp_path)), MetaData()
     with database.engine.begin() as connection:
