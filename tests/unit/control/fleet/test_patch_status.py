@@ -94,7 +94,7 @@ def test_dry_run_sets_pending_and_security_counts_and_their_age(results: Results
 
 
 def test_where_the_distribution_does_not_tell_security_is_unknown(results: Results) -> None:
-    results.end(change("a", None), change("b", True))
+    results.end(change("a", None), change("b", False))
     assert results.rows()["web1"].security is None
 
 
@@ -218,5 +218,5 @@ def test_a_page_decodes_only_its_own_reports(results: Results, monkeypatch: pyte
     [row], total = results.database.read_now(
         lambda tx: patch_status.page(tx, PERSON, patch_status.TargetFilter(), 1, 0, results.now)
     )
-    assert (row.name, row.pending, row.security, row.restart_required) == ("web2", 3, None, True)
+    assert (row.name, row.pending, row.security, row.restart_required) == ("web2", 3, 1, True)
     assert (row.cluster_name, total, decoded) == ("lab", 9, ["lxc:101"])
