@@ -52,6 +52,7 @@ jobs:
       matrix:
         name:
           - agent-upgrade
+          - servers
           - packages
           - collection
           - balancer

@@ -23,9 +23,9 @@ def test_the_documentation_has_each_part_with_its_interval_and_privileges() -> N
     cells = {names: [cell.strip() for cell in rest.split("|")] for names, rest in rows}
     documented = {name: cells[names] for names in cells for name in re.findall(r"`([\w.]+)`", names)}
     assert documented.pop("guest.config")[1] == "change"
-    assert documented.keys() == {one.name for one in (*EVERY, sections.HOURS)}
+    assert documented.keys() == {one.name for one in (*EVERY, sections.HOURS, sections.ZFS_SNAPSHOTS)}
     intervals = {0.0: "cycle", sections.QUARTER: "15 min", sections.HOUR: "1 h", 6 * sections.HOUR: "6 h"}
-    for one in (*EVERY, sections.HOURS):
+    for one in (*EVERY, sections.HOURS, sections.ZFS_SNAPSHOTS):
         _, every, privileges, places = documented[one.name]
         assert every == intervals.get(one.every, "1 d"), one.name
         needed = [(one.on, name) for name in one.privileges[:1]] + list(one.everywhere)

@@ -33,6 +33,7 @@ AGENT_FIELDS = {
     "rolled_back": None,
     "discarded_seconds": None,
     "watch": None,
+    "unreadable": None,
     "evidence": [],
     "suspects": [],
     "applications": None,
