@@ -132,9 +132,8 @@ def test_more_targets_cost_no_more_queries(site: Database, now: datetime) -> Non
     def cost(request: BatchRequest) -> int:
         return cost_of(site, lambda tx: batches.plan(tx, PERSON, request, "", now)).queries
 
-    # The first stopped guest, here 102, costs the question whether a reboot has stopped it.
-    few, all_ = replace(ASKED, select=Select(vmids=[100, 102])), replace(ASKED, select=Select(kinds=["lxc"]))
-    assert cost(few) == cost(all_)
+    one, all_ = replace(ASKED, select=Select(vmids=[100])), replace(ASKED, select=Select(kinds=["lxc"]))
+    assert cost(all_) == cost(one) + 1  # with any stopped guest, one query finds the reboots under way
     written: list[str] = []
     event.listen(site.engine, "before_cursor_execute", lambda *told: written.append(told[2]))
     counts = []
