@@ -166,6 +166,12 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "No probe has shown that it is healthy after its patch.",
         "Check it, and correct the probes that failed before the patch too.",
     ),
+    "check_failing": Code(
+        "warning",
+        "with a failing check",
+        "A check of its own proves nothing, since it was critical before the patch too.",
+        "Repair what the check names, or correct the check.",
+    ),
     "not_watched": Code(
         "warning",
         "not watched",

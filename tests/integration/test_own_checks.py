@@ -45,6 +45,7 @@ def results(folder: Path, its_shell: list[str], *options: str) -> dict[str, tupl
 def test_each_check_gives_its_code_and_first_line_or_why_it_cannot_run(checks: Path, its_shell: list[str]) -> None:
     add(checks, "good", "#!/bin/sh\necho 'OK - 3 users|users=3'\n")
     add(checks, "the shop.sh", "#!/bin/sh\nprintf 'CRITICAL\\tno cart\\nend\\n0'; exit 2\n")
+    add(checks, "seven", "#!/bin/sh\necho down; exit 7\n")
     add(checks, "silent", "#!/bin/sh\nexit 1\n")
     add(checks, "from-windows", "#!/bin/sh\r\nexit 0\r\n")
     add(checks, "forgotten", "#!/bin/sh\n", 0o644)
@@ -57,6 +58,7 @@ def test_each_check_gives_its_code_and_first_line_or_why_it_cannot_run(checks: P
     assert results(checks, its_shell) == {
         "good": (0, "OK - 3 users"),
         "the shop.sh": (2, "CRITICAL no cart"),
+        "seven": (7, "its exit code is 7, not 0, 1 or 2. down"),
         "silent": (1, ""),
         "linked": (0, ""),
         "from-windows": (3, "its lines end with CRLF, so its interpreter is not found; save it with LF"),

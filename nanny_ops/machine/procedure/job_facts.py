@@ -119,7 +119,7 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     unhealthy_before: list[str] = field(name="ill", default_factory=list)
     #: The probes that could not run before the change, each with the reason; they prove nothing unless they pass.
     unread_before: dict[str, str] = field(default_factory=dict)
-    #: Of a dry run that tries the health check: why that cannot read the target; empty if it can.
+    #: Why the health check cannot read the target, or run one of its own checks; empty if it can.
     unreadable: str | None = None
     #: A ``Baseline`` as JSON, if the services are watched. Its record is in ``health``, above this module.
     baseline: dict[str, Any] | None = None

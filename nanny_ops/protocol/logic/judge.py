@@ -318,6 +318,9 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason("images_left", f"{'; '.join(causes)}.", (item.image for item in images))
     elif patch.images_obstacle:
         yield _reason("images_left", patch.images_obstacle)
+    checks = [change for change in report.service_changes or () if change.kind == "check" and not change.lost]
+    if critical := [change.name for change in checks if change.how == "failed"]:
+        yield _reason("check_failing", names=critical)
     later = facts.probe.report.probes if facts.probe else []
     probes = [*(probe for probe in report.probes if probe.stage == "after"), *later]
     is_verified = report.watch is not None or any(probe.healthy for probe in probes)

@@ -29,7 +29,8 @@ for file in "$folder"/*; do
             NR == 1 { sub(/\|.*/, ""); first = substr($0, 1, 300) } { last = $0 } END { print last + 0, first }')
         case ${said%% *} in
             '' | 124 | 137 | 143) tell 3 'it did not end within 30 seconds' ;;
-            *) tell "${said%% *}" "${said#* }" ;;
+            [012]) tell "${said%% *}" "${said#* }" ;;
+            *) tell "${said%% *}" "its exit code is ${said%% *}, not 0, 1 or 2. ${said#* }" ;;
         esac
     fi
 done

@@ -3,6 +3,7 @@
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import look
+from nanny_ops.machine.procedure.health.asking import differences
 from nanny_ops.machine.procedure.health.watcher import SERVICES
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.logic.package_list import plain
@@ -17,14 +18,11 @@ def record(context: JobContext) -> None:
     except MachineError as error:
         context.remember(unreadable=str(error))
     else:
-        faults = [f"Its check {name} cannot run: {why}." for name, (_code, why) in seen.plugins.items()]
-        context.remember(unreadable=" ".join(faults))
+        context.remember(unreadable=differences.unrunnable(seen))
 
 
 def recorded(context: JobContext) -> str | None:
     """Return why the job could not read its target; empty if it could, and None if it has not tried."""
     facts = context.journal.facts
-    if facts.baseline is not None:
-        return ""
     why = facts.unread_before.get(SERVICES, facts.unreadable)
     return None if why is None else plain(why)[:4096]

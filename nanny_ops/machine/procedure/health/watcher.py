@@ -148,6 +148,7 @@ class Watcher:
         baseline = Baseline(order_id=context.job.job_id, before=before, starts_until=until, spared=spared)
         boot_services = list(before.served.boot_services)
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
+        context.remember(unreadable=differences.unrunnable(before))
 
     def _with_pages(self, seen: Look, before: Look) -> Look:
         """Fetch the pages that the target had before the patch, as far as the same kind of server still has them.

@@ -45,7 +45,14 @@ def of_plugins(before: Look, now: Look) -> Iterator[Finding]:
             weight: Weight = "firm" if code == CRITICAL else "weak"
             yield loss(item, "failed", f"is {_STATES[code]} now{said}", weight, WRONG)
         else:
-            yield note(item, "changed", f"is {_STATES[code]}, and was no better before the patch{said}")
+            how = "failed" if code == CRITICAL else "changed"
+            yield note(item, how, f"is {_STATES[code]}, and was no better before the patch{said}")
+
+
+def unrunnable(look: Look) -> str:
+    """Return a sentence for each check in ``checks.d`` that could not run."""
+    faults = ((name, said) for name, (code, said) in look.plugins.items() if code not in (OK, *_STATES))
+    return " ".join(f"Its check {name} cannot run: {said.rstrip('.')}." for name, said in faults)
 
 
 def coverage(before: Look, now: Look) -> tuple[list[str], list[str]]:

@@ -107,3 +107,16 @@ def test_a_dry_run_finds_a_check_of_the_admin_that_can_never_run(tmp_path: Path)
     workflow.context.job = replace(workflow.context.job, tries_health_check=True)
     report = workflow.report(workflow.run_plain(seal="", began=""))
     assert report.unreadable == "Its check shop cannot run: it is not executable."
+
+
+@pytest.mark.parametrize(
+    ("code", "reason", "said"),
+    [(2, "check_failing", ""), (127, "health_unknown", "Its check shop cannot run: no curl.")],
+)
+def test_a_check_that_never_passes_does_not_end_as_a_success(tmp_path: Path, code: int, reason: str, said: str) -> None:
+    play = Play(tmp_path, CAREFUL)
+    fail(play, "checks.d", ended(0, b"plugin\tshop\t%d\tno curl\nend\n" % code))
+    workflow = play.workflow()
+    report = workflow.report(workflow.run())
+    assert [one.code for one in judge(Facts(patch=OrderFacts(package_count=1, report=report))).reasons] == [reason]
+    assert report.unreadable == said
