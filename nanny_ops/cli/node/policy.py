@@ -25,6 +25,7 @@ from nanny_ops.machine.trust.policy import (
     load,
     report,
 )
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.text.clock import parse_stamp, stamp
 
@@ -113,6 +114,8 @@ def refusal(policy: Policy, now: datetime, options: argparse.Namespace) -> str:
     sha256 = options.script_sha256.lower()
     if sha256 == ANY_SCRIPT and policy.scripts is not None:
         raise SettingsError("This policy names scripts; select one with --script-sha256.")
+    if sha256 == ANY_SCRIPT:
+        sha256 = shipped.digests()["apt"]
     return policy.refuses(mode=options.mode, target=target, sha256=sha256) or policy.refuses_time(
         at, dry_run=options.mode == "dry-run"
     )

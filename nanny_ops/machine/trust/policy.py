@@ -8,7 +8,15 @@ from pathlib import Path
 from typing import Any, get_args
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.agents.policy import NO_IMAGES, PolicyReport, how_to_allow
+from nanny_ops.patch_scripts import shipped
+from nanny_ops.protocol.agents.policy import (
+    GUESTS,
+    NO_IMAGES,
+    PolicyReport,
+    allows_own_scripts,
+    how_to_allow,
+    no_own_scripts,
+)
 from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
@@ -54,6 +62,8 @@ class Policy:
     #: The targets that get only dry runs and investigations.
     read_only: frozenset[str] = frozenset()
     scripts: frozenset[str] | None = None
+    #: Where scripts may run that did not come with the agent's package: in ``guests``, on the ``host``.
+    own_scripts: frozenset[str] | None = None
     commands: frozenset[str] | None = None
     signatures: str = ""
     threshold: int = 1
@@ -76,16 +86,23 @@ class Policy:
         """Return whether the policy requires signed scripts."""
         return bool(self.signatures) or self.threshold > 1
 
+    def allows_own_scripts(self, target: str) -> bool:
+        """Return whether a target may run other code than the scripts of the agent's package."""
+        return allows_own_scripts(self.own_scripts, target)
+
     def refuses(self, *, mode: str, target: str, sha256: str) -> str:
         """Return the reason why a patch is forbidden; empty if it is allowed."""
         if PATCH not in self.operations:
             return _no_operation(PATCH)
         if self.modes is not None and mode not in self.modes:
             return f"The local policy does not allow the mode {mode}."
-        forbidden = self._refuses_target(target, changes=mode != "dry-run")
-        if not forbidden and self.scripts is not None and sha256 not in self.scripts:
+        if forbidden := self._refuses_target(target, changes=mode != "dry-run"):
+            return forbidden
+        if not self.allows_own_scripts(target) and sha256 not in shipped.digests().values():
+            return no_own_scripts("this script", target)
+        if self.scripts is not None and sha256 not in self.scripts:
             return f"The local policy does not allow the script with SHA-256 {sha256}. {how_to_allow(sha256)}"
-        return forbidden
+        return ""
 
     def refuses_operation(self, operation: str, target: str) -> str:
         """Return the reason why an operation without modes and scripts is forbidden; empty when it is not.
@@ -95,7 +112,7 @@ class Policy:
         if operation == ROLLBACK:
             return self.refuses_rollbacks() or self._refuses_target(target, changes=True)
         if operation == READINESS and operation not in self.operations:  # it is allowed where a dry run is
-            return replace(self, scripts=None).refuses(mode="dry-run", target=target, sha256="")
+            return replace(self, scripts=None, own_scripts=None).refuses(mode="dry-run", target=target, sha256="")
         if operation not in self.operations:
             return _no_operation(operation)
         if operation == RELEASE_UPGRADE and target == HOST:
@@ -196,6 +213,8 @@ def report(policy: Policy, path: str) -> PolicyReport:
         targets=_sorted(policy.targets),
         read_only=sorted(policy.read_only),
         scripts=_sorted(policy.scripts),
+        own_scripts=_sorted(policy.own_scripts),
+        shipped_scripts={} if policy.own_scripts is None else dict(shipped.digests()),
         commands=_sorted(policy.commands),
         signatures=policy.signatures or ANY_KEY,
         threshold=policy.threshold,
@@ -285,6 +304,7 @@ _SHAPES = {
     "modes": (re.compile("dry-run|apply"), '"dry-run" or "apply"'),
     "targets": _TARGET,
     "read_only": _TARGET,
+    "own_scripts": (re.compile(f"{GUESTS}|{HOST}"), f'"{GUESTS}" or "{HOST}", or [] for neither'),
     "scripts": (re.compile("[0-9a-f]{64}"), "the SHA-256 of a script, in hex"),
 }
 _READERS: dict[str, Callable[[str, str, Any], Any]] = {

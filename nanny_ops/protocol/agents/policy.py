@@ -1,5 +1,6 @@
 """The policy of a machine as its agent reports it; the control plane can read it, but not change it."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
@@ -19,6 +20,22 @@ JOB_PRIVILEGES = (
     "VM.Snapshot",
 )
 NO_IMAGES = "The local policy does not allow image updates. To allow them, add images = true to the policy file."
+#: The entry of ``own_scripts`` that stands for all guests; the other one is ``host``.
+GUESTS = "guests"
+
+
+def allows_own_scripts(own_scripts: Collection[str] | None, target: str) -> bool:
+    """Return whether a policy with this key lets a target, ``host`` or a guest's number, run code of the operators."""
+    return own_scripts is None or ("host" if target == "host" else GUESTS) in own_scripts
+
+
+def no_own_scripts(what: str, target: str, subject: str = "The local policy") -> str:
+    """Return the refusal of code that did not come with the agent, with the command that allows it."""
+    where, feature = ("on the host", "own-scripts-on-host") if target == "host" else ("in guests", "own-scripts")
+    return (
+        f"{subject} does not allow {what}: only the scripts that came with the agent may run {where}. "
+        f"To allow others, run 'nanny-agent allow {feature}' on the node."
+    )
 
 
 def how_to_allow_order(kind: str, file: str) -> str:
@@ -64,6 +81,12 @@ class PolicyReport:
     #: The targets that get only dry runs and investigations.
     read_only: Words = field(default_factory=list)
     scripts: Words | None = None
+    #: Where scripts and hooks may run that did not come with the agent: in ``guests``, on the ``host``.
+    own_scripts: Words | None = None
+    #: With ``own_scripts``: the SHA-256 of each script that came with the agent, by its name.
+    shipped_scripts: Annotated[dict[Annotated[str, MaxLen(100)], Annotated[str, MaxLen(64)]], MaxLen(64)] = field(
+        default_factory=dict
+    )
     commands: Words | None = None
     signatures: Annotated[str, MaxLen(64)] = ""
     threshold: Annotated[int, Ge(1), Le(64)] = 1

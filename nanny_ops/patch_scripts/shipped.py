@@ -1,0 +1,20 @@
+"""The patch scripts of this package, by their names."""
+
+import hashlib
+from functools import cache
+
+from nanny_ops.patch_scripts.assembled import assembled
+from nanny_ops.patch_scripts.distribution import SERVED
+
+
+def content(name: str) -> bytes:
+    """Return a script as it runs. Raises KeyError for a name that none has."""
+    if name not in SERVED:
+        raise KeyError(name)
+    return assembled(f"{name}.sh")
+
+
+@cache
+def digests() -> dict[str, str]:
+    """Return the SHA-256 of each script."""
+    return {name: hashlib.sha256(content(name)).hexdigest() for name in SERVED}
