@@ -6,7 +6,7 @@ from nanny_ops.agent.context import Context
 from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import Finding, Order, convert_record
 from nanny_ops.agent.output import OutputFeed, decode
-from nanny_ops.agent.script import Scripts
+from nanny_ops.agent.script import Scripts, allowed
 from nanny_ops.machine.interface.verbs import ScriptJob
 from nanny_ops.protocol.order import OUTPUT_CAP, REASON_CAP, OrderRecord, OrderResult
 
@@ -29,7 +29,7 @@ class ScriptOperation(JobOperation[OrderRecord]):
         """Return the job of an order. Raises Refused, Unreachable."""
         record, target = convert_record(order, OrderRecord), self.target(order)
         script = await self._scripts.fetch(record.script_id, record.script_url, mode="apply", target=target)
-        return ScriptJob(
+        job = ScriptJob(
             job_id=order.id,
             vmid=vmid_of(order),
             guest=guest_of(order),
@@ -44,6 +44,7 @@ class ScriptOperation(JobOperation[OrderRecord]):
             signatures=script.signatures,
             threshold=len(script.signatures),
         )
+        return allowed(job, self._policy)
 
     async def deliver(self, order: Order, finding: Finding) -> None:
         """Send what is left of the output, then the result. Raises Rejected, Unreachable."""

@@ -11,7 +11,7 @@ from nanny_ops.agent.machine_client import MachineClient
 from nanny_ops.agent.order import Refused
 from nanny_ops.errors import MachineError, Rejected, SpoolError, TooLarge, TrustedKeysBroken, ValidationFailed
 from nanny_ops.machine.interface.verbs import KeySignature, VerifySignature
-from nanny_ops.machine.trust import key_trust
+from nanny_ops.machine.trust import key_trust, shipped_script
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
 from nanny_ops.machine.trust.policy import OFFLINE, Policy
 from nanny_ops.machine.trust.trusted_keys import TrustedKey, usable
@@ -100,6 +100,10 @@ class Trust:
             raise Refused(Outcome.SIGNATURE_MISSING, f"{message} {len(trusted)}. The {kind.noun} was not {kind.done}.")
         offered = await self._signatures(kind, script_id) if known is None else known
         return await self._count(kind, script_id, sha256, trusted, offered)
+
+    def needs_no_signature(self, sha256: str) -> bool:
+        """Return whether a script came with the agent and may run as it is. Raises Refused."""
+        return shipped_script.needs_no_signature(self.policy, sha256, usable(self._keys() or [], self.policy).values())
 
     async def is_signed(self, message: bytes, key_id: str, signature: str) -> bool:
         """Return whether a trusted key, including the control plane's, has signed a message.

@@ -34,7 +34,7 @@ from nanny_ops.machine.interface.verbs import (
     ScriptJob,
     VerifySignature,
 )
-from nanny_ops.machine.trust import signature
+from nanny_ops.machine.trust import shipped_script, signature
 from nanny_ops.machine.trust.policy import HOST, INVESTIGATION, MAX_SIGNERS, READINESS, READING, UPDATE, Policy, report
 from nanny_ops.machine.trust.policy import load as load_policy
 from nanny_ops.patch_scripts.assembled import release_script
@@ -261,12 +261,27 @@ class Authorizer:
             keys = self.keyring.trusted(policy)
         except SettingsError as error:
             raise _refusal(error.message) from error
-        target, mode = HOST if job.vmid is None else str(job.vmid), "dry-run" if job.dry_run else "apply"
+        self._permit_script(job, policy)
+        trusted, threshold = {key.public_key for key in keys.values()}, policy.threshold
         hooks = job.plan.hooks if job.plan else []
-        is_own = _is_release_upgrade(job)  # its script is part of the agent, so nobody lists or signs it
-        if is_own:
+        signed = [
+            replace(hook, signatures=self._signed(hook, trusted, threshold), threshold=threshold) for hook in hooks
+        ]
+        plan = replace(job.plan, hooks=signed) if job.plan else None
+        if _is_release_upgrade(job) or shipped_script.needs_no_signature(policy, job.sha256, keys.values()):
+            return replace(job, signatures=[], threshold=0, plan=plan)
+        return replace(job, signatures=self._signed(job, trusted, threshold), threshold=threshold, plan=plan)
+
+    def _permit_script(self, job: ScriptJob, policy: Policy) -> None:
+        """Check that the policy allows a job's script, its arguments and its steps now. Raises VerbRefused."""
+        target, mode = HOST if job.vmid is None else str(job.vmid), "dry-run" if job.dry_run else "apply"
+        scripts: list[ScriptJob | HookScript] = [*job.plan.hooks] if job.plan else []
+        if _is_release_upgrade(job):  # its script is part of the agent, so nobody lists or signs it
             self._permit(release_upgrade.OPERATION, target)
-        scripts: list[ScriptJob | HookScript] = [*hooks] if is_own else [job, *hooks]
+        else:
+            scripts.insert(0, job)
+        if forbidden := shipped_script.refusal(policy, job):
+            raise _refusal(forbidden)
         for script in scripts:
             if forbidden := policy.refuses(mode=mode, target=target, sha256=script.sha256):
                 raise _refusal(forbidden)
@@ -278,14 +293,6 @@ class Authorizer:
             raise _refusal(refusal)
         if job.dry_run and (policy.refuses(mode="apply", target=target, sha256=job.sha256) or self._is_closed(policy)):
             _require_dry_run_support(job)
-        trusted, threshold = {key.public_key for key in keys.values()}, policy.threshold
-        signed = [
-            replace(hook, signatures=self._signed(hook, trusted, threshold), threshold=threshold) for hook in hooks
-        ]
-        plan = replace(job.plan, hooks=signed) if job.plan else None
-        if is_own:
-            return replace(job, signatures=[], threshold=0, plan=plan)
-        return replace(job, signatures=self._signed(job, trusted, threshold), threshold=threshold, plan=plan)
 
     def _is_closed(self, policy: Policy) -> bool:
         return bool(policy.refuses_time(self.now(), dry_run=False))

@@ -18,3 +18,8 @@ def content(name: str) -> bytes:
 def digests() -> dict[str, str]:
     """Return the SHA-256 of each script."""
     return {name: hashlib.sha256(content(name)).hexdigest() for name in SERVED}
+
+
+def identifier(name: str, sha256: str) -> str:
+    """Return the id of a version of any script: its name and the beginning of its SHA-256."""
+    return f"{name}-{sha256[:16]}"

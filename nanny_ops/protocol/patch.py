@@ -79,6 +79,8 @@ class PatchRecord(PatchOptions):
     mode: Mode
     script_id: str
     script_url: str
+    #: For a node that allows no own scripts: the name of the script of the agent's package, which is not fetched.
+    shipped_script: str = ""
     script_args: str = ""
     lxc_id: str = ""
     vmid: str = ""

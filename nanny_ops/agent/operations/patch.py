@@ -14,12 +14,13 @@ from nanny_ops.agent.client import Part
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, convert_record
-from nanny_ops.agent.script import Script, Scripts
+from nanny_ops.agent.script import Script, Scripts, allowed
 from nanny_ops.errors import Rejected
 from nanny_ops.machine.interface.plan import HookScript, Plan
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import rehearsal, release_upgrade
+from nanny_ops.protocol.agents.policy import no_own_scripts
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Kind, Outcome
@@ -80,14 +81,15 @@ class Patch(JobOperation[PatchRecord]):
         argv = _argv(record)
         scripts = self._offline_scripts if OFFLINE_SINCE in order.record else self._scripts
         if record.release_upgrade is None:
-            script = await scripts.fetch(record.script_id, record.script_url, mode=record.mode, target=target)
-            plan = await plan_of(record, scripts, target=target, signed=bool(script.signatures))
+            script = await _script(record, scripts, target)
+            is_signed = bool(script.signatures) or scripts.trust.needs_no_signature(script.sha256)
+            plan = await plan_of(record, scripts, target=target, signed=is_signed)
         else:
             content = release_script()
-            script = Script(content=content, sha256=hashlib.sha256(content).hexdigest(), signatures=[])
+            script = Script(id=record.script_id, content=content, sha256=hashlib.sha256(content).hexdigest())
             # Probe commands are refused as where scripts must be signed: the permission to upgrade does not cover them.
             plan = await plan_of(_for_release_upgrade(record), scripts, target=target, signed=True)
-        return ScriptJob(
+        job = ScriptJob(
             job_id=order.id,
             vmid=vmid_of(order),
             script=script.content,
@@ -96,7 +98,7 @@ class Patch(JobOperation[PatchRecord]):
             timeout_seconds=min(max(1, record.timeout_seconds), MAX_TIMEOUT),
             dry_run=record.mode == "dry-run",
             output_cap=OUTPUT_CAP,
-            script_id=record.script_id,
+            script_id=script.id,
             signatures=script.signatures,
             threshold=len(script.signatures),
             plan=plan,
@@ -104,12 +106,13 @@ class Patch(JobOperation[PatchRecord]):
             images=_images(record),
             tries_health_check=record.tries_health_check and record.mode == "dry-run",
         )
+        return allowed(job, self._policy)
 
     def amend(self, job: Job, order: Order) -> Job:
-        """Return the job with the exclusions that the control plane sent when granting the start."""
+        """Return the job with the exclusions that the control plane sent when granting the start. Raises Refused."""
         assert isinstance(job, ScriptJob)  # noqa: S101  as prepared
         record = convert_record(order, PatchRecord)
-        return replace(job, argv=_argv(record), images=_images(record))
+        return allowed(replace(job, argv=_argv(record), images=_images(record)), self._policy)
 
     def extra_seconds(self, record: PatchRecord) -> int:
         """Return the maximum seconds that a job may take in addition to its script."""
@@ -173,6 +176,12 @@ class Patch(JobOperation[PatchRecord]):
         )
 
 
+async def _script(record: PatchRecord, scripts: Scripts, target: str) -> Script:
+    if record.shipped_script:
+        return await scripts.of_package(record.shipped_script, mode=record.mode, target=target)
+    return await scripts.fetch(record.script_id, record.script_url, mode=record.mode, target=target)
+
+
 def _for_release_upgrade(record: PatchRecord) -> PatchRecord:
     """Return the order with what a release upgrade always has: a snapshot and the health check."""
     overrides = record.release_upgrade.overrides if record.release_upgrade else []
@@ -226,6 +235,8 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
     if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
         return None
     if signed and any(probe.kind == "command" for probe in record.probes):
+        if not scripts.policy.allows_own_scripts(target):
+            raise Refused(Outcome.REFUSED, no_own_scripts("command probes", target))
         message = "This machine requires signed scripts, and probe commands are unsigned; use a hook instead."
         raise Refused(Outcome.REFUSED, message)
     dry = record.mode == "dry-run"

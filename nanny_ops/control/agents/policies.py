@@ -7,7 +7,7 @@ refused here at once. Time windows are left to the agent, since an order may wai
 from collections.abc import Sequence
 from dataclasses import asdict, fields
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, NoReturn
 
 import msgspec
 
@@ -19,7 +19,15 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.agent import ReportedPolicy
-from nanny_ops.protocol.agents.policy import JobToken, PolicyReport, how_to_allow, how_to_allow_order
+from nanny_ops.protocol.agents.policy import (
+    JobToken,
+    PolicyReport,
+    allows_own_scripts,
+    how_to_allow,
+    how_to_allow_order,
+    no_own_scripts,
+)
+from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.release_upgrade import OPERATION
 from nanny_ops.protocol.text.clock import EPOCH, TICK, stamp
 
@@ -50,17 +58,17 @@ def require_allowed(
     if reported is None or reported.at < now - MAX_REPORT_AGE:
         return
     policy = _restored(reported)
-    target = "host" if vmid is None else str(vmid)
+    target = _target(vmid)
     questions = [
         (order, policy.operations, f"orders of the kind {order}"),
         (mode, policy.modes, f"the mode {mode}"),
         (target, policy.targets, f"the target {target}"),
-        *(
-            (script.sha256, policy.scripts, f"the script {script.name} with SHA-256 {script.sha256}")
-            for script in scripts
-        ),
     ]
-    remedies = {script.sha256: f" {how_to_allow(script.sha256, is_shipped=script.shipped)}" for script in scripts}
+    remedies = {}
+    for script in scripts:
+        sha256 = _only_version(policy, target, script) or script.sha256
+        questions.append((sha256, policy.scripts, f"the script {script.name} with SHA-256 {sha256}"))
+        remedies[sha256] = f" {how_to_allow(sha256, is_shipped=script.shipped)}"
     if order == OPERATION:
         remedies[order] = f" {how_to_allow_order(order, policy.file)}"
     if order == "rollback" and not policy.ordered_rollbacks:
@@ -73,6 +81,43 @@ def require_allowed(
             where = policy.file or "there is no policy file, so only monitoring and dry runs are allowed"
             refusal = f"The local policy of {agent.hostname} does not allow {question} ({where})."
             raise Conflict(refusal + remedies.get(subject, ""), policy=policy.file)
+    own = [script for script in scripts if not script.shipped]
+    if own and not allows_own_scripts(policy.own_scripts, target):
+        _refuse_own(agent, reported, target, f"the script {own[0].name}")
+
+
+def require_no_own_steps(tx: Tx, agent: Agent, vmid: int | None, options: PatchOptions, now: datetime) -> None:
+    """Raise Conflict for hooks and command probes, if the agent's recently reported policy allows no own scripts."""
+    has_commands = any(probe.kind == "command" for probe in options.probes)
+    if not (options.hooks or has_commands):
+        return
+    reported, target = policy_store.get_last(tx, agent.id, (agent.team_id,)), _target(vmid)
+    if reported is None or reported.at < now - MAX_REPORT_AGE:
+        return
+    if not allows_own_scripts(_restored(reported).own_scripts, target):
+        _refuse_own(agent, reported, target, "hooks" if options.hooks else "command probes")
+
+
+def _refuse_own(agent: Agent, reported: policy_store.ReportedPolicy, target: str, what: str) -> NoReturn:
+    query_service.record_forbidden(agent, reported.at)
+    refusal = no_own_scripts(what, target, f"The local policy of {agent.hostname}")
+    raise Conflict(refusal, policy=_restored(reported).file)
+
+
+def only_version(tx: Tx, agent: Agent, vmid: int | None, script: Script) -> str:
+    """Return the SHA-256 of the agent's own version of a shipped script, if a target may run no other; else nothing."""
+    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
+    return "" if reported is None else _only_version(_restored(reported), _target(vmid), script)
+
+
+def _only_version(policy: PolicyReport, target: str, script: Script) -> str:
+    if not script.shipped or allows_own_scripts(policy.own_scripts, target):
+        return ""
+    return policy.shipped_scripts.get(script.name, "")
+
+
+def _target(vmid: int | None) -> str:
+    return "host" if vmid is None else str(vmid)
 
 
 def pinned_scripts(tx: Tx, agent: Agent) -> list[str] | None:

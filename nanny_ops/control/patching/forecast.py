@@ -38,7 +38,13 @@ from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol.agents.feature import BACKUP_FALLBACK, RESTART_SERVICES
-from nanny_ops.protocol.agents.policy import JobToken, PolicyReport, how_to_allow, how_to_allow_order
+from nanny_ops.protocol.agents.policy import (
+    JobToken,
+    PolicyReport,
+    allows_own_scripts,
+    how_to_allow,
+    how_to_allow_order,
+)
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
@@ -147,6 +153,8 @@ class Forecast:
     def _of_pinned_script(self, machine: Candidate, agent: Agent) -> Iterator[str]:
         policy = self._policy(agent)
         if policy is None or policy.scripts is None or self._work.terms.script_id:
+            return
+        if not allows_own_scripts(policy.own_scripts, machine.target):  # it gets its agent's version in any case
             return
         if script_id := self._draft(machine)[0]:
             script = scripts.named(self._tx, script_id, [self._team_id])

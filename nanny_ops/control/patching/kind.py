@@ -48,6 +48,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
+from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.agents.feature import INVENTORY, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
@@ -108,8 +109,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if request.backup_storage == ANY_STORAGE:
             request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
         _refuse_held(request.only, held)
-        script = _choose_script(tx, agent, target, request.script_id)
-        spec = _for_script(tx, _spec_of(request, held), agent, script, key)
+        script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request.script_id))
+        spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
         if request.mode == "dry-run" and scheduled_scan.tries_health_check(tx, person, key):
             spec = replace(spec, tries_health_check=True)
         stored = options.spec_to_stored(image.with_plan(tx, spec, agent, key, target.vmid, now))
@@ -118,6 +119,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
         # A release upgrade runs the agent's own script, under a permission of its own.
         fetched = hooks if isinstance(request, patch_upgrade.UpgradePatch) else [script, *hooks]
+        policies.require_no_own_steps(tx, agent, target.vmid, request, now)
         if fetched:
             policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=fetched)
         if request.rehearse and request.mode == "apply" and target_key.parse(target.name).is_container:
@@ -130,8 +132,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return PatchRecord(
             id=order.id,
             agent_id=order.agent_id,
-            script_id=order.script_id or "",
-            script_url=f"/api/patches/{order.script_id}/script",
+            script_id=spec.node_script or order.script_id or "",
+            script_url=f"/api/patches/{spec.node_script or order.script_id}/script",
+            shipped_script=spec.node_script.rpartition("-")[0],
             lxc_id=target_key.parse(order.target).lxc_id,
             vmid=str(order.vmid or ""),
             target=order.target,
@@ -256,8 +259,8 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         target=order.target,
         lxc_id=target_key.parse(order.target).lxc_id,
         vmid=str(order.vmid or ""),
-        script_id=order.script_id or "",
-        script_url=f"/api/patches/{order.script_id}/script",
+        script_id=spec.node_script or order.script_id or "",
+        script_url=f"/api/patches/{spec.node_script or order.script_id}/script",
         **spec.shown(),
         created_by=order.created_by,
         as_shown=spec.as_shown,
@@ -362,3 +365,14 @@ def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Scri
     if guest is not None and guest.kind == "qemu" and not named(words):
         raise NoScriptForTarget(f"{guest_system.unknown_reason(tx, guest)} Or name a script with script_id.")
     return scripts.among(tx, scripts.for_families(tx, words), policies.pinned_scripts(tx, agent))
+
+
+def _for_node(tx: Tx, agent: Agent, target: Target, script: Script) -> tuple[Script, str]:
+    """Return a shipped script in the agent's own version, and that version's id, where only that may run.
+
+    If the control plane has never had that version, the given one stands for it in the questions about its options.
+    """
+    sha256 = policies.only_version(tx, agent, target.vmid, script)
+    if not sha256:
+        return script, ""
+    return scripts.among(tx, script, [sha256]), identifier(script.name, sha256)

@@ -26,6 +26,8 @@ class PatchSpec(PatchOptions):
     holds: list[Hold] = field(default_factory=list)
     #: Packages that its rollout holds back, since their pending versions have broken a target.
     held_back: list[Hold] = field(default_factory=list)
+    #: The id of the version that came with its agent, where only that may run; the control plane may not have it.
+    node_script: str = ""
     #: The dry run that it follows.
     as_shown: str = ""
     dry_run_probes: bool = False

@@ -133,7 +133,9 @@ def _to_schedule(tx: Tx, agent: HostAgent, held: Sequence[OfflineOrder], key_id:
         empty = OfflineOccurrence(schedule_id=item.schedule_id, start=stamp(item.occurrence), orders=[])
         occurrences.setdefault((item.schedule_id, item.occurrence), empty).orders.append(record)
         needed |= {record["script_id"], *(hook["script_id"] for hook in record.get("hooks", ()))}
-    kept = {key: _to_script(tx, agent, key, key_id) for key in sorted(needed)}
+    # A version that only the agent's package has needs neither content nor signatures from here.
+    stored = [key for key in sorted(needed) if scripts.is_stored(tx, key, agent.teams)]
+    kept = {key: _to_script(tx, agent, key, key_id) for key in stored}
     return OfflineSchedule(occurrences=[*occurrences.values()], scripts=kept)
 
 

@@ -12,19 +12,15 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.patch_scripts.assembled import assembled
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.patch_scripts.distribution import SERVED, script_for
+from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol.patch import ScriptUpload, ScriptVersion
 from nanny_ops.protocol.text import text_file
 from nanny_ops.protocol.text.clock import stamp
 
 #: A name becomes part of a URL.
 NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,99}")
-
-
-def identifier(name: str, sha256: str) -> str:
-    """Return the id of a version: its name and the beginning of its SHA-256."""
-    return f"{name}-{sha256[:16]}"
 
 
 def ship(tx: Tx, now: datetime) -> None:
@@ -51,9 +47,8 @@ def ship(tx: Tx, now: datetime) -> None:
 @cache
 def shipped_scripts() -> tuple[tuple[str, str, bytes, str], ...]:
     """Return id, name, content and SHA-256 of each shipped script."""
-    contents = {name: assembled(f"{name}.sh") for name in SERVED}
-    checksums = {name: hashlib.sha256(content).hexdigest() for name, content in contents.items()}
-    return tuple((identifier(name, checksums[name]), name, contents[name], checksums[name]) for name in SERVED)
+    digests = shipped.digests().items()
+    return tuple((identifier(name, sha256), name, shipped.content(name), sha256) for name, sha256 in digests)
 
 
 def add(tx: Tx, person: Person, upload: ScriptUpload, now: datetime) -> tuple[Script, bool]:
@@ -95,6 +90,11 @@ def named(tx: Tx, script_id: str, teams: Collection[str]) -> Script:
     return script
 
 
+def is_stored(tx: Tx, script_id: str, teams: Collection[str]) -> bool:
+    """Return whether these teams have a version."""
+    return script_store.get(tx, script_id, teams) is not None
+
+
 def get_for_download(tx: Tx, script_id: str, caller: Principal, now: datetime) -> Script:
     """Return a version for download, and log the download in the audit log. Raises NotFound."""
     script = named(tx, script_id, caller.teams)
@@ -125,7 +125,7 @@ def among(tx: Tx, script: Script, pinned: Collection[str] | None) -> Script:
 
 def replacement_of(script: Script) -> str:
     """Return the SHA-256 of this release's version of a script that another release has shipped; else nothing."""
-    own = {name: checksum for _, name, _, checksum in shipped_scripts()}.get(script.name, "")
+    own = shipped.digests().get(script.name, "")
     return own if script.shipped and own != script.sha256 else ""
 
 

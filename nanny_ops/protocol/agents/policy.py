@@ -9,6 +9,7 @@ from annotated_types import Ge, Le, MaxLen
 #: Maximum number of entries in a list of a policy.
 MAX_WORDS = 4096
 Words = Annotated[list[Annotated[str, MaxLen(128)]], MaxLen(MAX_WORDS)]
+Short = Annotated[str, MaxLen(64)]
 #: The privileges of Proxmox VE that jobs use, beside those for reading.
 JOB_PRIVILEGES = (
     "Datastore.AllocateSpace",
@@ -84,9 +85,7 @@ class PolicyReport:
     #: Where scripts and hooks may run that did not come with the agent: in ``guests``, on the ``host``.
     own_scripts: Words | None = None
     #: With ``own_scripts``: the SHA-256 of each script that came with the agent, by its name.
-    shipped_scripts: Annotated[dict[Annotated[str, MaxLen(100)], Annotated[str, MaxLen(64)]], MaxLen(64)] = field(
-        default_factory=dict
-    )
+    shipped_scripts: Annotated[dict[Short, Short], MaxLen(64)] = field(default_factory=dict)
     commands: Words | None = None
     signatures: Annotated[str, MaxLen(64)] = ""
     threshold: Annotated[int, Ge(1), Le(64)] = 1

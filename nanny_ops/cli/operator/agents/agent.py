@@ -89,10 +89,13 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
     lists = ("operations", "modes", "targets", "scripts", "commands", "times")
     hint = " (--json lists all)"
     limits = {name: join_first(policy[name], 20, hint) for name in lists if policy.get(name) is not None}
+    own = policy.get("own_scripts")
+    own_scripts = "everywhere" if own is None else ", ".join(own) or "not allowed"
     signed = f"signatures: {policy['signatures']}, {policy['threshold']} needed"
     return [
         f"file: {policy['file'] or 'none'}",
         *(f"only {name}: {text or 'none'}" for name, text in limits.items()),
+        f"own scripts: {own_scripts}",
         *([] if policy.get("ordered_rollbacks", True) else ["ordered rollbacks: not allowed"]),
         *(["image updates: allowed"] if policy.get("images") else []),
         *(["rehearsals: allowed"] if policy.get("rehearsals") else []),
