@@ -73,8 +73,8 @@ class Plan:
 
     def rest(self) -> list[Lane]:
         # Tests of machines and agents mostly wait, so they get more processes than there are cores. Unit tests compute
-        # meanwhile, and give way to them.
-        units = self.pytest(REST, *UNITS, processes=2, before=("nice", "-n", "5"))
+        # meanwhile, and give way a little; at a lower priority, a program that they start would take minutes.
+        units = self.pytest(REST, *UNITS, processes=2, before=("nice", "-n", "2"))
         return [[images(), self.pytest(REST, *SLOW, processes=6)], [units, self.collection()]]
 
     def unit(self) -> list[Lane]:

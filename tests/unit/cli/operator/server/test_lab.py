@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.processes import TIME_LIMIT
+
 pytestmark = pytest.mark.process
 ARGUMENTS = ["up", "--nodes", "1", "--guests", "3", "--real-containers", "0", "--json", "--fault", "no-quorum"]
 
@@ -26,7 +28,7 @@ def test_lab_prints_one_ready_line_and_cleans_up_on_a_signal(tmp_path: Path, num
         said = json.loads(process.stdout.readline())
         assert Path(said["ca_file"]).is_file()
         process.send_signal(number)
-        rest, _ = process.communicate(timeout=30)
+        rest, _ = process.communicate(timeout=TIME_LIMIT)
     assert (process.returncode, rest) == (0, b"")
     assert {path.name for path in tmp_path.iterdir()} == {"cache"}
     assert list((tmp_path / "cache/nanny-ops/labs").iterdir()) == []
@@ -39,7 +41,7 @@ def test_down_removes_what_a_killed_lab_left(tmp_path: Path) -> None:
         process.kill()
     assert len(list(tmp_path.iterdir())) > 1
     with start(tmp_path, "down") as process:
-        said, _ = process.communicate(timeout=30)
+        said, _ = process.communicate(timeout=TIME_LIMIT)
     assert said.startswith(b"removed what lab ")
     assert {path.name for path in tmp_path.iterdir()} == {"cache"}
 
@@ -53,6 +55,6 @@ def test_down_removes_what_a_killed_lab_left(tmp_path: Path) -> None:
 )
 def test_an_impossible_plan_is_exit_code_2(tmp_path: Path, words: list[str], said: bytes) -> None:
     with start(tmp_path, "up", *words) as process:
-        _, told = process.communicate(timeout=30)
+        _, told = process.communicate(timeout=TIME_LIMIT)
     assert process.returncode == 2
     assert said in told
