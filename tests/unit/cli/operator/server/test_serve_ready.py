@@ -29,4 +29,4 @@ def test_serve_notifies_systemd_once_it_is_ready(tmp_path: Path) -> None:
                 assert httpx.get(f"http://127.0.0.1:{port}/health/ready", timeout=TIME_LIMIT).status_code == 200
             finally:
                 serving.terminate()
-                print((tmp_path / "log").read_text())  # pytest shows it after a failure
+                sys.stderr.write((tmp_path / "log").read_text())  # pytest shows it after a failure
