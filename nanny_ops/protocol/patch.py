@@ -241,6 +241,9 @@ class PatchOperation(PatchOptions):
     lost: str = ""
     #: How it has left its target; null from a control plane that is too old to judge.
     verdict: TargetVerdict | None = None
+    #: After a patch that broke its target: the suspects if its node has named none, and what happens or can be done
+    #: next, as sentences. Empty in lists.
+    advice: list[str] = field(default_factory=list)
     #: When the script's output was deleted because of its age, else null.
     outputs_dropped_at: str | None = None
     #: Further details of the run; null in lists and if there are none.

@@ -173,6 +173,10 @@ class SavedEvidence:
     #: The line of ``text`` that most likely shows the cause; empty if none does.
     line: Annotated[str, MaxLen(512)] = ""
 
+    def lines(self) -> list[str]:
+        """Return the lines of its text; a control plane before 0.4.0 stored U+FFFD for each line break."""
+        return self.text.split("\n" if "\n" in self.text else "\N{REPLACEMENT CHARACTER}") if self.text else []
+
 
 @dataclass(frozen=True, kw_only=True)
 class Suspect:

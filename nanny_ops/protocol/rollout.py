@@ -188,7 +188,8 @@ class PlannedTarget:
     held_back: list[PlannedPackage] = field(default_factory=list)
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""
-    #: Features that the rollout would use and its agent or script lacks: restart-services, versions, watch.
+    #: Features that the rollout would use and its agent or script lacks or may not use: images, restart-services,
+    #: versions, watch.
     lacks: list[str] = field(default_factory=list)
     #: With ``update_images``: the services whose images may have updates.
     images: list[PlannedImage] = field(default_factory=list)

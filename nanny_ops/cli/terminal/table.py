@@ -169,7 +169,17 @@ def _bold(line: str) -> str:
     return line if plain else f"\x1b[1m{line}\x1b[0m"
 
 
-def warn(warnings: Iterable[str]) -> None:
-    """Print the warnings of an answer on stderr."""
+def print_lines(lines: Iterable[str], *, indent: int = 0, err: bool = False) -> None:
+    """Print the lines that are not empty, wrapped between words on a terminal."""
+    to = sys.stderr if err else sys.stdout
+    room = window() - indent - len(layout.GAP) if to.isatty() else sys.maxsize
+    for line in filter(None, lines):
+        # A line without an indent may hold a command, which must stay whole to be copied.
+        first, *rest = layout.fold(printable(line), room if indent else sys.maxsize)
+        print("\n".join(" " * indent + part for part in (first, *(layout.GAP + part for part in rest))), file=to)
+
+
+def warn(*warnings: str) -> None:
+    """Print each warning on stderr; a list of them is passed as ``*warnings``."""
     for warning in warnings:
         print(f"Warning: {printable(warning)}", file=sys.stderr)

@@ -39,6 +39,7 @@ from nanny_ops.control.patching import (
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -175,7 +176,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         body = patch_store.report_of(tx, order.id)
         report = None if body is None else _current(tx, order, patch_report.restored(body))
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
-        return replace(found, differences=preview.differences(tx, order, found))
+        advice = next_steps.advice(tx, order, patch_verdict.of(order))
+        return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
         """Pass the order on if its guest has moved since the last sweep."""

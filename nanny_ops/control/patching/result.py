@@ -300,6 +300,10 @@ def _clean_report(report: PatchReport, order: StoredOrder) -> dict[str, Any]:
         for package in report.left
     ]
     cleaned: dict[str, Any] = _cleaned(asdict(replace(report, left=kept_back.explained(left))))
+    for stored, saved in zip(cleaned["evidence"], report.evidence, strict=True):
+        stored["text"] = _cleaned_lines(saved.text)
+    for stored, hook in zip(cleaned["hooks"], report.hooks, strict=True):
+        stored["tail"] = _cleaned_lines(hook.tail)
     return cleaned
 
 
@@ -311,6 +315,11 @@ def _cleaned(value: Any) -> Any:
     if not isinstance(value, str):
         return value
     return masked(plain(value).encode("utf-8", "replace")).decode("utf-8", "replace")
+
+
+def _cleaned_lines(log: str) -> str:
+    lines = "\n".join(map(plain, log.split("\n")))
+    return masked(lines.encode("utf-8", "replace")).decode("utf-8", "replace")
 
 
 def _clean(text: str) -> str:

@@ -16,6 +16,7 @@ TAGGED = f"The tag {TAG} chose it."
 SPARE = "It has updates, and is neither tagged prod nor under HA."
 NO_SPARE = f"All that have updates are tagged prod, under HA or hosts; to choose one yourself, tag it {TAG}."
 NO_UPDATES = "No target is known to have updates; the canary is chosen again for each run."
+NO_FIT = "It has no known updates, but those that have some are in doubt, locked or offline."
 
 
 def choose(
@@ -43,7 +44,9 @@ def choose(
     best = max(due or ready, key=rank, default=None)
     if best is None:
         return {}
-    return {best.place: NO_UPDATES if not due else SPARE if _is_spare(tx, best) else NO_SPARE}
+    if not due:
+        return {best.place: NO_FIT if any(plans[target.place].has_updates for target in targets) else NO_UPDATES}
+    return {best.place: SPARE if _is_spare(tx, best) else NO_SPARE}
 
 
 def _delays(tx: Tx, target: Candidate, now: datetime) -> tuple[bool, bool]:

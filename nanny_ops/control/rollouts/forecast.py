@@ -21,7 +21,7 @@ from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
-from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, RESTART_SERVICES, VERSIONS, WATCH
+from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.rollout import PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
@@ -137,6 +137,8 @@ class Planner:
             return []
         used = {RESTART_SERVICES: policy.restart_services, VERSIONS: self._has_rings or self._terms.min_age_hours}
         lacks = [name for name, is_used in used.items() if is_used and self._forecast.lacking(machine, name)]
+        if policy.update_images and image.obstacle(self._tx, agent):
+            lacks.append(IMAGES)
         watches = any(probe.kind == "services" for probe in policy.probes)
         return [*lacks, WATCH] if watches and WATCH not in agent.features else lacks
 

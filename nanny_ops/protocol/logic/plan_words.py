@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
-from nanny_ops.protocol.agents.feature import RESTART_SERVICES, VERSIONS, WATCH
+from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, VERSIONS, WATCH
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutTerms
@@ -18,8 +18,7 @@ _LEFT_OUT = {"excluded": "Excluded.", "stopped": "Not running."}
 
 def describe(plan: RolloutPlan) -> list[str]:
     """Return what a plan does, as short paragraphs in the order in which it happens."""
-    targets = [target for ring in plan.rings for target in ring.targets]
-    policy = plan.request.policy
+    targets, policy = _targets(plan), plan.request.policy
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring(plan, ring) for ring in plan.rings if ring.targets]
     if policy.mode == "apply":
@@ -28,6 +27,19 @@ def describe(plan: RolloutPlan) -> list[str]:
         lines.append("This is a dry run: it lists the updates and installs nothing.")
     left_out = [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in plan.skipped if item.why != "template"]
     return [*lines, *_by_reason("Left out", left_out)]
+
+
+def outline(plan: RolloutPlan) -> list[str]:
+    """Return the updates of a plan that somebody is asked to confirm, and whether a reboot may follow."""
+    targets = _targets(plan)
+    updates = f"To patch: {join(_with_updates(target, 'no updates at present') for target in targets)}."
+    return [updates] if plan.request.reboot == "never" else [updates, _reboots(plan.request, targets)]
+
+
+def exceptions(plan: RolloutPlan) -> list[str]:
+    """Return only where a plan falls short of a patch with a snapshot: protection, images and known doubts."""
+    targets = _targets(plan)
+    return [*_weak_protection(targets), *_images_left(targets), *_doubts(targets)]
 
 
 def unsaid(warnings: Iterable[str], described: Sequence[str]) -> list[str]:
@@ -41,6 +53,10 @@ def join(names: Iterable[str]) -> str:
     if len(listed) > MAX_NAMES:
         listed[MAX_NAMES - 1 :] = [f"{len(listed) - MAX_NAMES + 1} more"]
     return " and ".join(filter(None, (", ".join(listed[:-1]), *listed[-1:])))
+
+
+def _targets(plan: RolloutPlan) -> list[PlannedTarget]:
+    return [target for ring in plan.rings for target in ring.targets]
 
 
 def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
@@ -96,6 +112,11 @@ def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterat
     snapshots = [target for target in targets if target.protection == "snapshot"]
     if names := join(target.name for target in snapshots if not target.protection_gap):
         yield f"Protected by a snapshot: {names}."
+    yield from _weak_protection(targets)
+
+
+def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    snapshots = [target for target in targets if target.protection == "snapshot"]
     yield from _by_reason(
         "A snapshot is tried", [(one.protection_gap, one.name) for one in snapshots if one.protection_gap]
     )
@@ -105,19 +126,33 @@ def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterat
     yield from _by_reason(UNPROTECTED, bare)
 
 
+def _images_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    left = [
+        (WHY_LEFT.get(item.why, item.why), f"{item.image} on {one.name}")
+        for one in targets
+        for item in one.images
+        if item.why
+    ]
+    yield from _by_reason("Images left", [(f"Reason: {why}.", name) for why, name in dict.fromkeys(left)])
+
+
+def _reboots(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> str:
+    expected = join(target.name for target in targets if target.reboot == "yes")
+    probably = f", probably on {expected}" if expected else ""
+    return {
+        "never": "Nothing is rebooted.",
+        "always": "A reboot follows each patch.",
+        "if-required": f"A reboot follows where the updates require it{probably}.",
+    }[terms.reboot]
+
+
 def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
     policy, snapshots = terms.policy, any(target.protection == "snapshot" for target in targets)
     if policy.security_only:
         yield "Only security updates are installed."
-    if policy.update_images:
-        yield "The images of Docker Compose projects are updated too."
-        left = [
-            (WHY_LEFT.get(item.why, item.why), f"{item.image} on {one.name}")
-            for one in targets
-            for item in one.images
-            if item.why
-        ]
-        yield from _by_reason("Images left", [(f"Reason: {why}.", name) for why, name in dict.fromkeys(left)])
+    if policy.update_images and (but := _but(targets, IMAGES)) is not None:
+        yield f"The images of Docker Compose projects are updated too{but}."
+        yield from _images_left(targets)
     if policy.cves:
         yield f"Only the updates that close {join(policy.cves)} are installed."
     if terms.min_age_hours and (but := _but(targets, VERSIONS)) is not None:
@@ -141,13 +176,7 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
             "verdict": "A target that loses a service, or whose health is unknown, counts as failed.",
             "outcome": "A loss that is not rolled back stops nothing, unless you choose '--halt-on verdict'.",
         }[terms.halt_on]
-    expected = join(target.name for target in targets if target.reboot == "yes")
-    probably = f", probably on {expected}" if expected else ""
-    yield {
-        "never": "Nothing is rebooted.",
-        "always": "A reboot follows each patch.",
-        "if-required": f"A reboot follows where the updates require it{probably}.",
-    }[terms.reboot]
+    yield _reboots(terms, targets)
     if snapshots and policy.snapshot_keep and policy.snapshot_max_age_hours:
         yield f"The snapshot of a successful patch is removed after {counted(policy.snapshot_max_age_hours, 'hour')}."
 
@@ -166,9 +195,13 @@ def _watch(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
         yield f"Services get only a brief look on {older}{later}; update the agent."
 
 
+def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    return _by_reason("In doubt", [(target.doubt, target.name) for target in targets if target.doubt])
+
+
 def _after_failure(plan: RolloutPlan) -> Iterator[str]:
-    targets = [target for ring in plan.rings for target in ring.targets]
-    yield from _by_reason("In doubt", [(target.doubt, target.name) for target in targets if target.doubt])
+    targets = _targets(plan)
+    yield from _doubts(targets)
     held = [(join(f"{item.name} {item.version}" for item in one.held_back), one.name) for one in targets]
     yield from _by_reason(
         "Held back", [(f"Suspected of a failure: {versions}.", name) for versions, name in held if versions]

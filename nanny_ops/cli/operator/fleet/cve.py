@@ -107,7 +107,7 @@ def list_cves(
         print("No open CVE is known, but not everything is known.", file=sys.stderr)
     if rows[limit:]:
         print(f"These are the {limit} most urgent; --limit shows more.", file=sys.stderr)
-    warn(warnings)
+    warn(*warnings)
 
 
 @app.command("show")
@@ -130,7 +130,8 @@ def show_cve(
     if rows:
         print()
         show(rows, {"target": "where"} | FINDING, as_json=False)
-    warn([] if found.listed else [f"No feed lists {found.cve}. It may be too new, or the id may be wrong."])
+    if not found.listed:
+        warn(f"No feed lists {found.cve}. It may be too new, or the id may be wrong.")
 
 
 @app.command("targets")
@@ -165,7 +166,7 @@ def accept(
         show_one(asdict(added), as_json=True)
     else:
         typer.echo(f"{added.cve} is accepted {_where(added.target_name)} until {added.until[:10]}.")
-    warn(filter(None, [added.hint]))
+    warn(*filter(None, [added.hint]))
 
 
 @app.command("reopen")

@@ -141,4 +141,4 @@ def _report(name: str, error: str) -> None:
 
 def _show(feeds: Sequence[AdvisoryFeed], *, as_json: bool) -> None:
     show([asdict(feed) for feed in feeds], COLUMNS, as_json=as_json)
-    warn(f"{feed.name}: {problem}" for feed in feeds for problem in (feed.error, feed.warning) if problem)
+    warn(*(f"{feed.name}: {problem}" for feed in feeds for problem in (feed.error, feed.warning) if problem))

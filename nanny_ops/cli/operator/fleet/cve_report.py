@@ -61,4 +61,4 @@ def print_report(report: CveReport, limit: int) -> None:
         show(rows, COLUMNS, as_json=False)
     if rest := len(report.records[limit:]):
         print(f"{counted(rest, 'more vulnerability', 'more vulnerabilities')}; --output report.csv has all.")
-    warn(summary.warnings)
+    warn(*summary.warnings)

@@ -45,7 +45,7 @@ def list_findings(
         _show(client.findings(limit, state=state, kind=kind), as_json=as_json)
         if state == "open" and not as_json:
             with suppress(NotFound):  # a control plane of an earlier release
-                warn(gap.describe() for gap in client.finding_gaps() if kind in {"", gap.kind})
+                warn(*(gap.describe() for gap in client.finding_gaps() if kind in {"", gap.kind}))
 
 
 @app.command("mute")

@@ -9,15 +9,14 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_choice, patch_wait
+from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_wait
 from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, OUTSIDE_DATA_HELP
-from nanny_ops.cli.operator.patching.patch_view import show_order
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, Yes, find_target
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, printable, shortened, show, show_one, warn
+from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, show, show_one, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
 from nanny_ops.protocol.logic import careful, plan_words
@@ -70,7 +69,7 @@ def now(
         request = _request(found, policy, reboots=not no_reboot)
         plan = _plan(client, request, len(found))
         if not dry_run:
-            _describe(plan, found[0])
+            _describe(plan, found[0], asks=not yes)
             if not (yes or prompt.confirm(f"Patch {plan_words.join(target.label for target in found)} now?")):
                 typer.echo("Nothing was changed.", err=True)
                 raise typer.Exit(exit_codes.FAILED)
@@ -130,12 +129,13 @@ def _why_not(left_out: dict[str, Any]) -> str:
     return f"{left_out['name']} is left out: {reason}"
 
 
-def _describe(plan: RolloutPlan, target: Target) -> None:
-    lines = plan_words.describe(plan)
+def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
+    """Print what is peculiar to this plan; before a question, also the updates and whether a reboot may follow."""
+    lines = [*(plan_words.outline(plan) if asks else ()), *plan_words.exceptions(plan)]
     if target.guest is None:
         lines.append(f"To move the guests away and reboot a node, use 'nanny-ops node patch {target.name}'.")
-    typer.echo("\n".join(["This will happen:", *(f"  {printable(line)}" for line in lines)]), err=True)
-    warn(plan_words.unsaid(plan.warnings(brief=True), lines))
+    print_lines(lines, err=True)
+    warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
 
 
 def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) -> list[RolloutTarget]:
@@ -162,16 +162,12 @@ def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) 
 
 
 def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], fail_on: str, *, as_json: bool) -> int:
-    """Print the patches and, last, how each target ended; return the highest exit code of ``patch run --wait``."""
+    """Print how each target ended, and return the highest exit code of ``patch run --wait``."""
     results = [(one, client.patch(one.orders["patch"]) if "patch" in one.orders else None) for one in ended]
     rows = [{**asdict(one), "order": order and asdict(order)} for one, order in results]
     if not as_json:
         for one, order in results:
-            if order is not None:
-                show_order(order, as_json=False, where=_label(targets, one))
-                typer.echo()
-        for one in ended:
-            typer.echo(printable(f"{_label(targets, one)}: {_summary(one)}"))
+            patch_result.show_ending(_ending(_label(targets, one), one, order))
     elif len(rows) == 1:
         show_one(rows[0], as_json=True)
     else:
@@ -192,16 +188,16 @@ def _label(targets: list[Target], ended: RolloutTarget) -> str:
     return printable(f"{ended.target.partition(':')[2]} {ended.name} on {ended.node}")
 
 
-def _summary(ended: RolloutTarget) -> str:
-    how = (ended.outcome or ended.state) if ended.state != "pending" else "stopped before its end"
-    verdict = ended.verdict
-    if verdict and ended.outcome in GOOD and verdict.is_at_least("failed"):
-        how = verdict.level
-    said = verdict.lines() if verdict and (verdict.breakage or verdict.marks()) else [ended.reason]
-    parts = [f"{how.replace('_', ' ')}.", *said]
-    if ended.state == "succeeded" and "reboot" in ended.orders:
-        parts.append("It was rebooted.")
-    return " ".join(filter(None, parts))
+def _ending(label: str, ended: RolloutTarget, order: PatchOperation | None) -> patch_result.Ending:
+    return patch_result.Ending(
+        label=label,
+        outcome=(ended.outcome or ended.state) if ended.state != "pending" else "stopped before its end",
+        reason=ended.reason,
+        verdict=ended.verdict,
+        order=order,
+        step=ended.step,
+        rebooted=ended.state == "succeeded" and "reboot" in ended.orders,
+    )
 
 
 def _code(ended: RolloutTarget, order: PatchOperation | None) -> int:

@@ -318,7 +318,7 @@ def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
     with connect() as client:
         agent_id, vmid = resolve_target(client, agent, guest)
         if not typed.quiet:
-            warn(_forecast(client, agent_id, vmid, order))
+            warn(*_forecast(client, agent_id, vmid, order))
         operation = client.place_patch({"agent_id": agent_id, "vmid": vmid, **order}, key=str(uuid.uuid4()))
         if typed.wait or typed.quiet:
             Waiter(client, typed.quiet, as_json, typed.fail_on).for_order(operation.id, guest or agent)
@@ -356,7 +356,7 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
             select = {**body["select"], "agents": [find_agent(client, agent)["agent_id"]]}
             body["select"] = {"kinds": ["lxc", "qemu"], **select}
         batch = client.place_batch(body, key=str(uuid.uuid4()))
-        warn(batch.warnings)
+        warn(*batch.warnings)
         if typed.wait or typed.quiet:
             Waiter(client, typed.quiet, as_json, typed.fail_on).for_batch(batch)
         elif typed.watch and batch.placed and not batch.dry:

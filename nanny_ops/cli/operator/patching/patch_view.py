@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 import typer
@@ -20,6 +20,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import PatchReport, Protection, SavedEvidence
 from nanny_ops.protocol.text.clock import now, parse_stamp
+from nanny_ops.protocol.verdict import TargetVerdict
 from nanny_ops.protocol.watch import END
 
 PACKAGES = {"package": "name", "from": "old_version", "to": "version", "action": "action", "security": "security"}
@@ -35,10 +36,14 @@ SKIPPED_COLUMNS = {
 }
 #: How many texts of saved evidence are printed, and how many lines of each.
 EVIDENCE_TEXTS, EVIDENCE_LINES = 3, 12
+#: The reasons of a verdict whose remedy is to read ``patch show``.
+SHOWN_HERE = frozenset({"updates_withheld", "images_left", "upgrade_to_do"})
 
 
-def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
-    """Show an order live on stderr and its end on stdout; the exit code is 1 if it did not succeed.
+def watch(
+    client: Client, operation: PatchOperation, *, as_json: bool, with_output: bool = True
+) -> tuple[PatchOperation, str]:
+    """Show an order live on stderr, and return it at its end, with the name of its target.
 
     With ``as_json`` each event is a line of JSON on stdout; the last one holds the order.
     """
@@ -50,14 +55,20 @@ def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
 
     places = Places(client, [operation.target])
     followed = FollowedOrder(places.target(operation.agent_id, operation.target), Meter(planned(operation)))
-    live = Live({operation.id: followed}, as_json=as_json, idle=idle)
+    live = Live({operation.id: followed}, as_json=as_json, idle=idle, with_output=with_output)
     commands, cancel = (f"nanny-ops patch {verb} {operation.id}" for verb in ("watch", "cancel"))
     live_follow(client, "patches", operation.id, live, commands=commands, cancel=cancel)
     ended = client.patch(operation.id)
     if as_json:
         print(json.dumps({"event": END, "id": ended.id, "operation": asdict(ended)}), flush=True)
-    else:
-        show_order(ended, as_json=False, where=places.with_host(ended.agent_id, ended.target))
+    return ended, places.with_host(ended.agent_id, ended.target)
+
+
+def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
+    """Show an order live, and then all of its fields; the exit code is 1 if it did not succeed."""
+    ended, where = watch(client, operation, as_json=as_json)
+    if not as_json:
+        show_order(ended, as_json=False, where=where)
     if ended.outcome not in set(GOOD):
         raise typer.Exit(1)
 
@@ -67,10 +78,10 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
     if as_json:
         show_one(asdict(operation), as_json=True)
         return
-    if operation.report is not None:
-        _show_report(operation.report)
     packages = [asdict(package) for package in operation.package_list or []]
     show_one({**summary(operation), **({"where": where} if where else {})}, as_json=False)
+    if operation.report is not None:
+        _show_report(operation.report)
     if packages:
         print()
         show(packages, PACKAGES, as_json=False, title=_title(operation))
@@ -97,13 +108,13 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
 def _show_evidence(evidence: Sequence[SavedEvidence]) -> None:
     """Print the end of what failing services said; the likeliest cause is first."""
     for saved in evidence[:EVIDENCE_TEXTS]:
-        lines = saved.text.splitlines()
+        lines = saved.lines()
         shown = lines[-EVIDENCE_LINES:]
         if saved.line and not any(saved.line in line for line in shown):
             shown = [saved.line, "...", *shown]
         print()
         show_one({"evidence": f"{saved.subject}: {label(saved.kind)}", "says": "\n".join(shown)}, as_json=False)
-    if evidence[EVIDENCE_TEXTS:] or any(saved.text.splitlines()[EVIDENCE_LINES:] for saved in evidence):
+    if evidence[EVIDENCE_TEXTS:] or any(saved.lines()[EVIDENCE_LINES:] for saved in evidence):
         print("\n--json has all of the evidence.")
 
 
@@ -122,6 +133,8 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
     kind, _, vmid = operation.target.partition(":")
     place = {"lxc": f"container {vmid}", "qemu": f"virtual machine {vmid}"}.get(kind, "the host itself")
     ended, verdict = operation.finished_at is not None, operation.verdict
+    judged = verdict.lines() if verdict and (verdict.breakage or verdict.marks()) else []
+    is_reason_said = bool(operation.waiting_for) or any(operation.reason in line for line in judged)
     return {
         "order": operation.id,
         "what": _what(operation),
@@ -139,11 +152,9 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "waits": operation.waiting_for or None,
         "no contact": _silence(operation),
         "outcome": operation.outcome,
-        "verdict": " ".join([f"{verdict.level}.", *verdict.lines()])
-        if verdict and (verdict.breakage or verdict.marks())
-        else None,
-        "reason": None if operation.waiting_for else operation.reason,
-        "what to do": _remedy(operation),
+        "verdict": "\n".join([verdict.level, *judged]) if verdict and judged else None,
+        "reason": None if is_reason_said else operation.reason,
+        "what to do": "\n".join(operation.advice) or advice(operation, verdict),
         "target": kept(operation),
         "exit code": operation.exit_code or None,
         "took": None if operation.duration is None else f"{operation.duration / 1000:.1f} s",
@@ -160,14 +171,15 @@ def _what(operation: PatchOperation) -> str:
     return "apply" if operation.mode == "apply" else "dry run, changes nothing"
 
 
-def _remedy(operation: PatchOperation) -> str | None:
-    """Return the advice; None after a full success, or for an outcome that only newer releases know."""
-    if operation.verdict is not None and operation.verdict.marks():
-        return operation.verdict.remedy(operation.target, operation.id)
-    if operation.release_upgrade is not None and operation.outcome == Outcome.REFUSED:
-        return None  # its reason has the remedy, and that of the outcome is about policies
+def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
+    """Return what to do; empty after a full success, or for an outcome that only newer releases know."""
+    if verdict is not None and verdict.marks():
+        reasons = [reason for reason in verdict.reasons if reason.code not in SHOWN_HERE]
+        return replace(verdict, reasons=reasons).remedy(operation.target, operation.id)
+    if operation.outcome == Outcome.REFUSED:
+        return ""  # its reason has the remedy
     if operation.outcome in set(GOOD) or operation.outcome not in set(Outcome):
-        return None
+        return ""
     return Outcome(operation.outcome).remedy.replace("ORDER", operation.id).replace("`", "'")
 
 

@@ -7,8 +7,7 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_choice, readiness_view
-from nanny_ops.cli.operator.patching.patch_view import follow
+from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_view, readiness_view
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
@@ -24,6 +23,7 @@ from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.order import Order
+from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_order import Rollback
 from nanny_ops.protocol.readiness import ReadinessRow, State
 from nanny_ops.protocol.release_upgrade import SNAPSHOT_HOURS, TIMEOUT
@@ -78,7 +78,7 @@ def check(
             _show_table(client.readiness(ALL), as_json=as_json)
         elif not failures:
             _show_row(_row(client, found), as_json=as_json)
-    warn(failures)
+    warn(*failures)
     if failures:
         raise typer.Exit(1)
 
@@ -142,11 +142,20 @@ def run(
             raise typer.Exit(1)
         placed = client.place_release_upgrade({"vmid": "", **found.address, **terms}, key=str(uuid.uuid4()))
         if not no_wait:
-            follow(client, placed, as_json=as_json)
+            _follow(client, placed, as_json=as_json)
         elif as_json:
             show_one(asdict(placed), as_json=True)
         else:
             typer.echo(placed.id)
+
+
+def _follow(client: Client, placed: PatchOperation, *, as_json: bool) -> None:
+    """Show the steps and the result; 'patch log' has apt's thousands of lines."""
+    ended, where = patch_view.watch(client, placed, as_json=as_json, with_output=False)
+    if not as_json:
+        patch_result.show_ending(patch_result.of_order(where, ended))
+    if ended.outcome not in GOOD:
+        raise typer.Exit(1)
 
 
 def _confirm(row: ReadinessRow, label: str, *, rolls_back: bool) -> bool:
@@ -165,7 +174,7 @@ def _order_checks(client: Client, target: Target | None) -> list[Order]:
     if target is not None:
         return [client.place_order("readiness", target.address, key=str(uuid.uuid4()))]
     placed = client.check_readiness()
-    warn([f"Not checked: {text}" for text in placed.skipped])
+    warn(*[f"Not checked: {text}" for text in placed.skipped])
     return placed.orders
 
 

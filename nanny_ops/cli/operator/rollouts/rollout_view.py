@@ -57,7 +57,7 @@ MAX_NAMED, MAX_LISTED = 5, 20
 
 def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
     """Print a plan, with its summary last, so that it stays visible."""
-    warn(plan.unmatched)
+    warn(*plan.unmatched)
     if as_json:
         show_one(asdict(plan), as_json=True)
         return
@@ -95,7 +95,7 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
 
 def print_warnings(plan: RolloutPlan) -> None:
     """Print on stderr what is not expected to work in a rollout that has been started."""
-    warn(plan.unmatched)
+    warn(*plan.unmatched)
     for text, names in plan.warnings(brief=True).items():
         typer.echo(printable(f"Warning: {join_first(names, MAX_NAMED)}: {text}"), err=True)
 

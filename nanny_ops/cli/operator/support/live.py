@@ -66,8 +66,10 @@ class Live:
         to: TextIO | None = None,
         on_terminal: bool | None = None,
         idle: Callable[[], None] = lambda: None,
+        with_output: bool = True,
     ) -> None:
-        """Initialize with the orders by their ids."""
+        """Initialize with the orders by their ids; without ``with_output`` only their steps are shown."""
+        self._with_output = with_output
         self._orders, self._as_json, self._idle = dict(orders), as_json, idle
         self._to = to or sys.stderr
         terminal = self._to.isatty() if on_terminal is None else on_terminal
@@ -147,7 +149,8 @@ class Live:
             data["reason"],
             silent,
         ]
-        self._print_line(" ".join(word for word in words if word))
+        if self._with_output or silent:
+            self._print_line(" ".join(word for word in words if word))
         if data["status"] in ENDED and followed.bar is not None:
             self._bars.remove_task(followed.bar)
             followed.bar = None
@@ -155,7 +158,7 @@ class Live:
     def _step(self, followed: FollowedOrder, data: Mapping[str, Any]) -> None:
         followed.meter.record_step(data)
         if data["outcome"] != "skipped":
-            reason = f": {data['reason']}" if data["reason"] else ""
+            reason = f": {data['reason']}" if data["reason"] and self._with_output else ""
             self._print_line(f"{self._before(followed)}{data['name']} {data['outcome']}{reason}")
 
     def _read(self, followed: FollowedOrder, data: Mapping[str, Any]) -> Iterator[str]:
@@ -164,8 +167,9 @@ class Live:
             yield line
 
     def _print(self, followed: FollowedOrder, lines: Iterable[str]) -> None:
-        for line in lines:
-            self._print_line(f"{self._before(followed)}{line}")
+        for line in lines:  # reading them moves the bar
+            if self._with_output:
+                self._print_line(f"{self._before(followed)}{line}")
 
     def _before(self, followed: FollowedOrder) -> str:
         return f"{followed.name} | " if len(self._orders) > 1 else ""

@@ -53,14 +53,14 @@ def show_window(window: Window, *, as_json: bool) -> None:
         "description": window.description,
     }
     show_one(asdict(window) if as_json else to_row(window) | more, as_json=as_json)
-    warn(window.warnings)
+    warn(*window.warnings)
 
 
 def show_preview(preview: WindowPreview, *, as_json: bool) -> None:
     """Print occurrences in local time and UTC, and the warnings on stderr."""
     if as_json:
         show_one(asdict(preview), as_json=True)
-        warn(preview.warnings)
+        warn(*preview.warnings)
         return
     rows = [
         {
@@ -73,7 +73,7 @@ def show_preview(preview: WindowPreview, *, as_json: bool) -> None:
     ]
     event = {"event": "event"} if any(item.event for item in preview.occurrences) else {}
     show(rows, {preview.time_zone: "local", "UTC": "utc", **event, "note": "note"}, as_json=False)
-    warn(preview.warnings)
+    warn(*preview.warnings)
 
 
 def period(occurrence: Occurrence | None) -> str:

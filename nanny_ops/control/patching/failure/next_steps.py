@@ -19,11 +19,16 @@ _FLAGS = {"security_only": "--security-only", "rehearse": "--rehearse", "update_
 
 
 def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return the headlines of a verdict, then the suspects if its node has named none, and what happens next.
+    """Return the headlines of a verdict, and then the advice."""
+    return [*verdict.headlines(), *advice(tx, patch, verdict)]
+
+
+def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
+    """Return the suspects if the node has named none, and what happens next.
 
     A patch that a later one has superseded has no next step.
     """
-    found = verdict.headlines()
+    found: list[str] = []
     if verdict.breakage is None:
         return found
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))

@@ -2,6 +2,7 @@
 
 import html
 import json
+import re
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
@@ -14,10 +15,12 @@ from nanny_ops.cli.operator.fleet import status, updates
 from nanny_ops.cli.operator.investigations import investigation
 from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.notifications import report
-from nanny_ops.cli.operator.patching import order, patch_now, reboot
+from nanny_ops.cli.operator.patching import order, patch, patch_now, reboot
+from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError, Unreachable
-from nanny_ops.protocol.patch_report import Watch
+from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, Suspect, Watch
+from nanny_ops.protocol.rehearsal import Rehearsal
 from tests.fakes.simulated_fleet import SimulatedFleet
 
 pytestmark = pytest.mark.usefixtures("sim")
@@ -38,7 +41,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
             yield "", {}
 
     monkeypatch.setattr(Client, "watch", watch)
-    for module in (status, updates, patch_now, reboot, investigation, report):
+    for module in (status, updates, patch, patch_now, reboot, investigation, report, short_id):
         monkeypatch.setattr(module, "connect", order.connect)
     return simulated
 
@@ -53,10 +56,103 @@ def test_patch_previews_confirms_and_then_patches_and_reboots(sim: SimulatedFlee
     assert done.exit_code == 0, (done.output, done.exception)
     assert done.stderr.index("A reboot follows") < done.stderr.index("Patch 110 shop on n1 now?")
     assert "Patching.\nRebooting.\n" in done.stderr
-    assert done.stdout.splitlines()[-1] == "110 shop on n1: ok. It was rebooted."
+    assert done.stdout.endswith("110 shop on n1: patched and rebooted.\n  1 security fix: openssl\n")
     assert [(job.machine.name, job.kind) for job in sim.jobs] == [("shop", kind) for kind in ("apply", "reboot")]
     terms = sim.jobs[0].order.request
     assert (terms["protect"], [probe["kind"] for probe in terms["probes"]]) == ("prefer-snapshot", ["services"])
+
+
+LOG = SavedEvidence(subject="shop.service", kind="log", text="Starting shop\nNo module cart", line="No module cart")
+BROKEN = {"evidence": [LOG], "suspects": [Suspect(name="shop", version="2.0", why="unit")]}
+THREE = {"openssl": "3.0.2", "shop": "2.0", "tzdata": "2027a"}
+ROLLED_BACK = {
+    "outcome": "rolled_back",
+    "packages": THREE,
+    "reported": BROKEN | {"rolled_back": True, "watch": Watch(result="broken", reason="shop.service has failed.")},
+}
+#: By case: what the guest does, the options, and all that ``patch shop --yes`` prints on stdout.
+ENDINGS: dict[str, tuple[dict[str, Any], str, str]] = {
+    "nothing to update": ({"outcome": "nothing_to_do", "packages": {}}, "", "110 shop on n1: nothing to update."),
+    "patched": (
+        {"packages": THREE, "reported": {"left": [RemainingPackage(name="nginx", why="held")]}},
+        "",
+        """\
+110 shop on n1: patched.
+  1 security fix: openssl
+  2 other updates: shop, tzdata
+  Left: nginx (held)""",
+    ),
+    "dry run": (
+        {"packages": THREE},
+        "--dry-run",
+        """\
+110 shop on n1: 3 updates pending, 1 for security.
+package  from  to     security
+openssl  1.0   3.0.2  yes
+shop     1.0   2.0    no
+tzdata   1.0   2027a  no""",
+    ),
+    "rolled back": (
+        ROLLED_BACK,
+        "",
+        """\
+110 shop on n1: rolled back.
+  shop.service has failed.
+  shop.service said: No module cart
+  Suspect: shop 2.0 (likely: it owns the failing service).
+Next: 'nanny-ops patch 110 --exclude shop' installs the 2 other updates.
+Details: nanny-ops patch show ORDER""",
+    ),
+    "failed rehearsal": (
+        {
+            "outcome": "rehearsal_failed",
+            "packages": {},
+            "protection": Protection(),
+            "reported": BROKEN
+            | {
+                "rehearsal": Rehearsal(
+                    result="broken", reason="shop.service has failed.", versions=["shop=2.0", "tzdata=2027a"]
+                )
+            },
+        },
+        "--rehearse",
+        """\
+110 shop on n1: the rehearsal failed; nothing was changed.
+  On the clone: shop.service has failed.
+  shop.service said: No module cart
+  Suspect: shop 2.0 (likely: it owns the failing service).
+Next: 'nanny-ops patch 110 --exclude shop --rehearse' installs the 1 other update.
+Details: nanny-ops patch show ORDER""",
+    ),
+    "failed reboot": (
+        {"reboot_required": True, "reboot_outcome": "refused"},
+        "",
+        """\
+110 shop on n1: patched, but its reboot failed (refused).
+  The node's policy or a rule forbids it, or only allows it at other times.
+  It needs a reboot.
+  1 security fix: openssl
+Details: nanny-ops patch show ORDER""",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", ENDINGS)
+def test_patch_prints_each_fact_of_its_result_once(sim: SimulatedFleet, case: str) -> None:
+    fault, options, expected = ENDINGS[case]
+    vars(sim.machines["shop"]).update(fault)
+    done = run(f"patch shop --yes {options}")
+    assert re.sub(r"patch-[0-9a-f]{8}$", "ORDER", done.stdout.rstrip()) == expected, done.output
+    assert "rolled back" not in done.stderr
+
+
+def test_patch_show_begins_with_the_order_and_keeps_the_lines_of_a_saved_log(sim: SimulatedFleet) -> None:
+    vars(sim.machines["shop"]).update(ROLLED_BACK)
+    command = run("patch shop --yes").stdout.splitlines()[-1].removeprefix("Details: nanny-ops ")
+    shown = run(command).stdout
+    assert shown.startswith("order  ")
+    assert re.search(r"\nsays +Starting shop\n +No module cart\n", shown), shown
+    assert json.loads(run(f"{command} --json").stdout)["report"]["evidence"][0]["text"] == LOG.text
 
 
 @pytest.mark.parametrize("verb", ["patch", "reboot"])
@@ -90,8 +186,9 @@ def test_headline_and_exit_code_of_a_patch_follow_its_verdict(sim: SimulatedFlee
     sim.machines["shop"].reported = {"watch": Watch(result=result, reason="The page gives status 502.")}
     done = run("patch shop --yes")
     assert done.exit_code == code
-    assert done.stdout.splitlines()[-1].startswith(f"110 shop on n1: {result}. ")
-    assert "status 502" in done.stdout.splitlines()[-1]
+    headline = done.stdout.splitlines()[0]
+    assert (headline.startswith("110 shop on n1: patched, but "), headline.endswith(f"{result}.")) == (True, True)
+    assert done.stdout.count("status 502") == 1
 
 
 def test_patch_takes_several_guests_and_exits_with_the_worst_code(fleet: TestClient, sim: SimulatedFleet) -> None:
@@ -99,8 +196,8 @@ def test_patch_takes_several_guests_and_exits_with_the_worst_code(fleet: TestCli
     done = run("patch shop wiki 110", "y\n")
     assert "Patch 110 shop on n1 and 111 wiki on n1 now?" in done.stderr
     assert (done.exit_code, sorted(job.machine.name for job in sim.jobs)) == (14, ["shop", "wiki"])
-    ends = [line.partition(".")[0] for line in done.stdout.splitlines()[-2:]]
-    assert ends == ["110 shop on n1: rolled back", "111 wiki on n1: ok"]
+    ends = [line for line in done.stdout.splitlines() if line[:3].isdigit()]
+    assert ends == ["110 shop on n1: rolled back.", "111 wiki on n1: patched."]
     assert [rollout["state"] for rollout in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
     assert [row["name"] for row in json.loads(run("patch shop,wiki --dry-run --json").stdout)] == ["shop", "wiki"]
 

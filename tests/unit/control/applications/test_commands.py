@@ -75,13 +75,22 @@ def test_the_commands_of_the_manual_list_update_schedule_and_hold(site: Site, fl
     outputs = [run(line) for block in blocks for line in block.splitlines()]
     assert fleet.app.state.control.settings.image_checks == "on"
     assert re.search(rf"110 shop +shop +web +{APP} +pending", outputs[2])
-    assert "updated to 222222222222" in outputs[3]
+    assert f"New images: {APP}" in outputs[3]
     assert site.runs == {"shop": TWO}
     (added,) = fleet.get("/api/schedules").json()["items"]
     assert (added["policy"]["update_images"], added["min_age_hours"]) == (True, 72)
     assert site.record(site.sim.jobs[-1]).accept_outside_data == ["media"]
     run("nanny-ops schedule change apps --no-images")
     assert not fleet.get("/api/schedules").json()["items"][0]["policy"]["update_images"]
+
+
+def test_image_list_prints_each_warning_as_one_line(site: Site) -> None:
+    def warnings() -> list[str]:
+        return [line for line in run("nanny-ops image list").splitlines() if line.startswith("Warning")]
+
+    assert [line[:24] for line in warnings()] == ["Warning: Only a check of"]
+    roll_out(site, {"mode": "dry-run"})
+    assert [line[:24] for line in warnings()] == ["Warning: No registry was"]
 
 
 def test_updates_and_the_report_name_the_images_that_are_pending_and_new(site: Site) -> None:

@@ -76,7 +76,7 @@ def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
     assert "Blockers: nesting." in printed["release-upgrade list --state blocked"]
     for text in ("Blocker: nesting", "Run 'pct set'.", "php8.2-fpm", "release-upgrade run 100 --override nesting"):
         assert text in printed["release-upgrade show web1"]
-    assert "Left to do: postgresql" in printed["release-upgrade run web1"]
+    assert "something to do: postgresql" in printed["release-upgrade run web1"]
     assert "returns to the old one" in printed["snapshot rollback web1"]
 
 

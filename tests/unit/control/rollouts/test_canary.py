@@ -60,6 +60,12 @@ def test_a_locked_guest_is_passed_over_and_one_with_a_snapshot_preferred(site: S
     assert [target.name for target in first_ring(site)] == ["wiki"]
 
 
+def test_a_canary_without_updates_does_not_deny_those_of_a_locked_guest(site: SimulatedFleet) -> None:
+    check(site, "wiki")
+    site.report("wiki", lock="backup")
+    assert [target.canary for target in first_ring(site)] == [canary.NO_FIT]
+
+
 def test_a_guest_that_the_health_check_cannot_read_is_no_canary_until_a_dry_run_can(site: SimulatedFleet) -> None:
     site.machines["lab"].probed = {"unreadable": "The reading of services and ports took too long."}
     check(site, "wiki", "lab")

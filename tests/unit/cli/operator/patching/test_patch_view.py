@@ -5,10 +5,11 @@ from datetime import timedelta
 
 import pytest
 
-from nanny_ops.cli.operator.patching.patch_view import idle_notice, show_order, summary
+from nanny_ops.cli.operator.patching.patch_view import SHOWN_HERE, idle_notice, show_order, summary
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import PatchReport, Protection, SavedEvidence
 from nanny_ops.protocol.text.clock import now, stamp
+from nanny_ops.protocol.verdict import CODES, TargetVerdict, VerdictReason
 from tests.unit.client.test_response import ORDER
 
 ENDED = replace(
@@ -71,6 +72,18 @@ def test_saved_evidence_is_shown_by_its_end_with_the_decisive_line_and_as_text(
         text for text in ("shop.service: log", "No such zone", "line 29", "--json has all") if text not in out
     ] == []
     assert [text for text in ("line 3\n", "\x1b") if text in out] == []
+
+
+def test_a_log_that_an_earlier_release_stored_as_one_line_is_shown_in_lines(capsys: pytest.CaptureFixture[str]) -> None:
+    saved = SavedEvidence(subject="shop.service", kind="log", text="first\ufffdsecond")
+    show_order(replace(ENDED, report=PatchReport(evidence=[saved])), as_json=False)
+    assert "says      first\n          second\n" in capsys.readouterr().out
+
+
+def test_patch_show_never_advises_to_run_itself() -> None:
+    assert {name for name, code in CODES.items() if "patch show" in code.remedy} == SHOWN_HERE
+    verdict = TargetVerdict(level="warning", reasons=[VerdictReason(code=code) for code in SHOWN_HERE])
+    assert "what to do" not in told(replace(ENDED, outcome="ok", verdict=verdict))
 
 
 def test_a_snapshot_that_was_removed_protects_nothing(capsys: pytest.CaptureFixture[str]) -> None:

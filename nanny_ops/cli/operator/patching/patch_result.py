@@ -1,0 +1,162 @@
+"""How a patch or a release upgrade has ended, in a few lines; ``patch show`` has all fields."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass
+
+from nanny_ops.cli.operator.patching.patch_view import advice
+from nanny_ops.cli.terminal.table import print_lines, shortened, show
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch import PackageChange, PatchOperation
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.text.plural import at_least, counted, first_of
+from nanny_ops.protocol.verdict import TargetVerdict
+
+#: Packages, services and files that a line names.
+NAMED = 8
+PENDING_COLUMNS = {"package": "name", "from": "old_version", "to": "version", "security": "security"}
+#: The words for an outcome, where its name alone would mislead.
+_FAILURES: dict[str, str] = {
+    Outcome.REHEARSAL_FAILED: "the rehearsal failed",
+    Outcome.UNPROTECTED: "no snapshot or backup could be made",
+    Outcome.PARTIAL: "partly done",
+    Outcome.UNKNOWN: "the result is unknown",
+}
+_LATER_STEPS = {"reboot": "its reboot", "probe": "the check afterwards"}
+_BUT = {"degraded": ", but degraded", "unknown": ", but its health is unknown", "failed": ", but only in part"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Ending:
+    """The end of one target. Outcome and verdict also cover what followed its patch, such as a reboot."""
+
+    label: str
+    #: An outcome, or else words such as ``skipped``.
+    outcome: str
+    reason: str
+    verdict: TargetVerdict | None
+    order: PatchOperation | None
+    #: The last step that a rollout has taken: patch, reboot or probe.
+    step: str = "patch"
+    rebooted: bool = False
+
+
+def of_order(label: str, order: PatchOperation) -> Ending:
+    """Return the end of an order that is not part of a rollout."""
+    outcome = order.outcome or order.status
+    return Ending(label=label, outcome=outcome, reason=order.reason, verdict=order.verdict, order=order)
+
+
+def show_ending(ending: Ending) -> None:
+    """Print the result in one line, and below it what is peculiar to this patch and what to do next."""
+    order, details = ending.order, list(_causes(ending))
+    is_installed = order is not None and order.mode == "apply" and order.outcome in {*GOOD, Outcome.PARTIAL}
+    if order is not None and is_installed and ending.outcome != Outcome.ROLLED_BACK:
+        details += _changes(order)
+    if order is not None and order.report is not None and order.outcome in GOOD:
+        details += _left(order.report, ending.verdict)
+    print_lines([f"{ending.label}: {_headline(ending)}."])
+    print_lines(details, indent=2)
+    if order is not None and order.mode != "apply":
+        _show_pending(order)
+    print_lines(_next_steps(ending))
+
+
+def _headline(ending: Ending) -> str:
+    order, verdict = ending.order, ending.verdict
+    if ending.outcome == Outcome.ROLLED_BACK:
+        return "rolled back"
+    words = ending.outcome.replace("_", " ")
+    if order is not None and ending.step in _LATER_STEPS and ending.outcome in set(Outcome) - set(GOOD):
+        return f"{_done(order)}, but {_LATER_STEPS[ending.step]} failed ({words})"
+    if order is None or ending.outcome not in GOOD:
+        is_untouched = verdict is not None and verdict.changed is False
+        return _FAILURES.get(ending.outcome, words) + ("; nothing was changed" if is_untouched else "")
+    done = _done(order)
+    if ending.rebooted:
+        done += " and rebooted" if order.outcome == Outcome.OK else "; rebooted"
+    return done + (_BUT.get(verdict.level, "") if verdict else "")
+
+
+def _done(order: PatchOperation) -> str:
+    packages = order.package_list or []
+    if order.release_upgrade is not None:
+        verb = "upgraded to" if order.outcome == Outcome.OK else "already runs"
+        return f"{verb} Debian {order.release_upgrade.to}"
+    if order.mode == "apply":
+        return "patched" if order.outcome == Outcome.OK else "nothing to update"
+    if not packages:
+        return "no package has an update" if order.report and order.report.images else "nothing to update"
+    security = sum(bool(package.security) for package in packages)
+    unrated = sum(package.security is None for package in packages)
+    fixes = f", {at_least(security, unrated)} for security" if security else ""
+    return f"{counted(len(packages), 'update')} pending{fixes}"
+
+
+def _causes(ending: Ending) -> list[str]:
+    """Return the lines of the verdict, without the sentence that the headline has said."""
+    verdict = ending.verdict
+    if verdict is None or not verdict.reasons:
+        return [] if ending.outcome in GOOD else [ending.reason]
+    first, lines = verdict.reasons[0], verdict.lines()
+    if first.code != ending.outcome:
+        return lines
+    if verdict.breakage is not None and first.code != Outcome.ROLLBACK_FAILED:
+        return lines[1:]
+    return [first.detail or first.entry.sentence, *lines[1:]]
+
+
+def _changes(order: PatchOperation) -> Iterator[str]:
+    packages, report = order.package_list or [], order.report or PatchReport()
+    if order.release_upgrade is None:
+        yield from _package_lines(packages)
+    elif packages:
+        yield f"{counted(len(packages), 'package was', 'packages were')} changed."
+    if report.rehearsal is not None and report.rehearsal.result == "passed":
+        yield report.rehearsal.summary()
+    named = {
+        "New images": sorted({item.image for item in report.images if not item.why}),
+        "Restarted": report.restarted,
+        "Since the patch": report.changed_services(lost=False),
+        "New configuration files to merge": [] if order.release_upgrade else report.conffiles,
+    }
+    yield from (f"{label}: {first_of(names, NAMED)}" for label, names in named.items() if names)
+
+
+def _package_lines(packages: Sequence[PackageChange]) -> list[str]:
+    removed = [package.name for package in packages if package.action == "remove"]
+    security = [package.name for package in packages if package.action != "remove" and package.security]
+    others = [package.name for package in packages if package.action != "remove" and not package.security]
+    groups = {"security fix": security, "other update" if security else "update": others, "removed package": removed}
+    return [f"{counted(len(names), noun)}: {first_of(names, NAMED)}" for noun, names in groups.items() if names]
+
+
+def _left(report: PatchReport, verdict: TargetVerdict | None) -> list[str]:
+    """Return a line for the updates that were left, unless the verdict names them."""
+    said = {name for reason in (verdict.reasons if verdict else ()) for name in reason.names}
+    left = [
+        f"{package.name} ({'held' if package.why == 'exception' else package.why.replace('_', ' ')})"
+        for package in report.left
+        if package.name not in said
+    ]
+    return [f"Left: {first_of(left, NAMED)}"] if left else []
+
+
+def _show_pending(order: PatchOperation) -> None:
+    """Print what a dry run has found."""
+    if packages := order.package_list:
+        is_plain = all(package.action == "upgrade" for package in packages)
+        columns = PENDING_COLUMNS if is_plain else PENDING_COLUMNS | {"action": "action"}
+        show([asdict(package) for package in packages], columns, as_json=False)
+    if order.report is not None and order.report.images:
+        print_lines(["'nanny-ops image list' shows which images have updates."])
+
+
+def _next_steps(ending: Ending) -> list[str]:
+    order, verdict = ending.order, ending.verdict
+    if order is None or (ending.outcome in GOOD and not (verdict and verdict.reasons)):
+        return []
+    steps = list(order.advice)
+    needs_remedy = verdict is None or verdict.is_at_least("failed")
+    if needs_remedy and not steps and ending.outcome not in {Outcome.ROLLED_BACK, Outcome.REFUSED}:
+        steps.append(shortened(advice(order, verdict)))
+    return [*steps, f"Details: nanny-ops patch show {shortened(order.id)}"]
