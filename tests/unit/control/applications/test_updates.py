@@ -150,6 +150,9 @@ def test_an_agent_that_may_not_update_images_still_patches_packages(site: Site, 
         agent = HostAgent("pve1", TEAM, "pve1")
         site.sim.database.write_now(lambda tx: policies.ingest(tx, agent, PolicyReport(), site.sim.now))
     assert cause in " ".join(plan_of(site).warnings())
+    assert "The images of Docker Compose projects are updated too; not on " in " ".join(
+        plan_words.describe(plan_of(site))
+    )
     site.patch()
     record = site.record(next(job for job in reversed(site.sim.jobs) if job.machine.name == "db"))
     assert (record.mode, record.update_images, site.runs) == ("apply", False, {"test": ONE, "db": ONE, "wiki": TWO})
