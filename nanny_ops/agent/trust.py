@@ -11,7 +11,7 @@ from nanny_ops.agent.machine_client import MachineClient
 from nanny_ops.agent.order import Refused
 from nanny_ops.errors import MachineError, Rejected, SpoolError, TooLarge, TrustedKeysBroken, ValidationFailed
 from nanny_ops.machine.interface.verbs import KeySignature, VerifySignature
-from nanny_ops.machine.trust import key_trust, shipped_script
+from nanny_ops.machine.trust import key_trust, release_keys, shipped_script
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
 from nanny_ops.machine.trust.policy import OFFLINE, Policy
 from nanny_ops.machine.trust.trusted_keys import TrustedKey, usable
@@ -92,6 +92,10 @@ class Trust:
             log.warning("event=script_unsigned script=%s reason='the control plane has named no key'", script_id)
             return []
         trusted = usable(keys or [], self.policy)
+        if kind is RELEASE:
+            if refusal := release_keys.refusal(trusted, self.policy):
+                raise Refused(Outcome.REFUSED, refusal)
+            trusted = release_keys.for_releases(trusted, self.policy)
         if len(trusted) < self.policy.threshold:
             key_label = "offline keys" if self.policy.signatures == OFFLINE else "trusted keys"
             message = (

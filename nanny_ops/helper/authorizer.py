@@ -14,7 +14,7 @@ from pathlib import Path
 
 import nanny_ops
 from nanny_ops.errors import MachineError, SettingsError, ValidationFailed, VerbRefused
-from nanny_ops.helper import file_ownership
+from nanny_ops.helper import file_ownership, probe_bounds
 from nanny_ops.helper.keyring import Keyring, Verify
 from nanny_ops.machine.interface.frame import PROTOCOL, SCRIPT_CAP
 from nanny_ops.machine.interface.plan import HookScript, Plan
@@ -34,7 +34,7 @@ from nanny_ops.machine.interface.verbs import (
     ScriptJob,
     VerifySignature,
 )
-from nanny_ops.machine.trust import shipped_script, signature
+from nanny_ops.machine.trust import release_keys, shipped_script, signature
 from nanny_ops.machine.trust.policy import HOST, INVESTIGATION, MAX_SIGNERS, READINESS, READING, UPDATE, Policy, report
 from nanny_ops.machine.trust.policy import load as load_policy
 from nanny_ops.patch_scripts.assembled import release_script
@@ -150,6 +150,8 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
         _check_arguments(hook.argv)
     if any(probe.kind == "command" for probe in plan.probes):
         raise _refusal("Probe commands are unsigned; use a hook instead.")
+    if problem := next(filter(None, map(probe_bounds.problem, plan.probes)), ""):
+        raise _refusal(problem)
 
 
 def _check_arguments(argv: list[str]) -> None:
@@ -302,12 +304,13 @@ class Authorizer:
         check_update(order)
         try:
             policy = self.policy()
-            trusted = {key.public_key for key in self.keyring.trusted(policy).values()}
+            keys = self.keyring.trusted(policy)
         except SettingsError as error:
             raise _refusal(error.message) from error
         refusal = policy.refuses_operation(UPDATE, HOST) or policy.refuses_time(self.now(), dry_run=False)
-        if refusal:
+        if refusal := refusal or release_keys.refusal(keys, policy):
             raise _refusal(refusal)
+        trusted = {key.public_key for key in release_keys.for_releases(keys, policy).values()}
         if not is_version(order.version) or not order.path.startswith("/") or "\0" in order.path:
             raise _refusal("The release's version or file is malformed.")
         message = partial(release_message, order.release_id, order.sha256)

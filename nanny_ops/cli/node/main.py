@@ -46,6 +46,7 @@ from nanny_ops.agent.static_token import FixedToken
 from nanny_ops.agent.trust import pin
 from nanny_ops.cli.node.helper import pin_helper_keys
 from nanny_ops.cli.node.join.options import add_options
+from nanny_ops.cli.node.plain_output import plain_output
 from nanny_ops.cli.node.policy import add_question, show_policy
 from nanny_ops.cli.node.restart import Restart
 from nanny_ops.cli.node.self_test import self_test
@@ -146,7 +147,11 @@ def _add_own_flags(command: argparse.ArgumentParser, name: str) -> None:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
-    arguments = sys.argv[1:] if argv is None else list(argv)
+    with plain_output():
+        return _exit_code_of(sys.argv[1:] if argv is None else list(argv))
+
+
+def _exit_code_of(arguments: list[str]) -> int:
     try:
         return _run(arguments, os.environ)
     except NannyError as error:

@@ -66,7 +66,8 @@ def identity_of(settings: Settings) -> TokenFile:
     """
     token = read_static(settings)
     if not token:
-        return TokenStore(settings.token_path).load()
+        with as_owner(settings.token_path.parent):
+            return TokenStore(settings.token_path).load()
     known = static_token.read_cached_identity(settings.state_dir / static_token.NAME, token)
     return TokenFile(
         access_token=token,
@@ -84,7 +85,8 @@ def show_status(settings: Settings, dependencies: Dependencies, options: argpars
     code = int(found.pop("exit_code"))
     if address := relocation.read(settings.state_dir, settings.url):
         found["control_plane_address"] = address
-    counts = spool.peek(settings.state_dir / spool.NAME)
+    with as_owner(settings.state_dir):  # SQLite creates files beside a database that it only reads
+        counts = spool.peek(settings.state_dir / spool.NAME)
     found = {
         "control_plane": settings.url,
         "agent_id": tokens.agent_id or NOBODY,

@@ -12,13 +12,25 @@ from nanny_ops.protocol.agents.restart import unit_problem
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.operation import Outcome
 
-# Starting a service that is neither running nor enabled would be a way to run any program that has a unit.
+# Starting a service that is neither running nor enabled would be a way to run any program that has a unit. A template
+# may put the name of its instance into a command line, and systemd can report the template's state for any instance;
+# so an instance that does not run needs a link or a file under its own name.
 _SCRIPT = """
 if [ -d /run/systemd/system ]; then
   property() { systemctl show -p "$1" "$unit" | cut -d= -f2; }
   unit=$1.service
   [ "$(property LoadState)" = not-found ] && exit 10
-  case $(property ActiveState):$(property UnitFileState) in *:enabled* | *:generated) ;; inactive:*) exit 11 ;; esac
+  is_named() {
+    for file in /etc/systemd/system/*/"$unit" /run/systemd/*/"$unit" /run/systemd/*/*/"$unit"; do
+      [ -e "$file" ] && return
+    done
+  }
+  state=$(property ActiveState)
+  [ -n "$state" ] || exit 1
+  if [ "$state" = inactive ]; then
+    case $(property UnitFileState) in enabled* | generated) ;; *) exit 11 ;; esac
+    case $unit in *@*) is_named || exit 11 ;; esac
+  fi
   systemctl reset-failed "$unit" 2>/dev/null
   systemctl restart "$unit" || exit 1
   [ "$(property Type)" = oneshot ] && exit 0

@@ -22,7 +22,11 @@ cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r slot local remote s
 done
 exit 0
 """
-_FETCH = ("curl", "--silent", "--show-error", "--insecure", "--globoff", "--noproxy", "*", "--include", "--max-time")
+#: With another protocol, such as gopher, a URL could send any bytes to a server in the guest.
+_FETCH = (
+    "curl", "--proto", "=http,https", "--silent", "--show-error", "--insecure", "--globoff", "--noproxy", "*",
+    "--include", "--max-time",
+)  # fmt: skip
 #: Maximum number of bytes of a page inside a VM to search.
 PAGE = 16_384
 _STATUS = r"HTTP/\S+ (\d{3})"

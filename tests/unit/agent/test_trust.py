@@ -10,7 +10,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from nanny_ops.agent.order import Refused
-from nanny_ops.agent.trust import Trust, pin
+from nanny_ops.agent.trust import SignedKind, Trust, pin
 from nanny_ops.errors import ProgramMissing, Unreachable
 from nanny_ops.machine.interface.verbs import VerifySignature
 from nanny_ops.machine.trust.key_trust import MAX_CHECKS
@@ -73,8 +73,8 @@ class Bench:
     def learn(self, *keys: SigningKey) -> None:
         self._run(lambda trust: trust.learn(answer(*keys)))
 
-    def check(self, sha256: str = SHA, script_id: str = "apt") -> Any:
-        return self._run(lambda trust: trust.check(script_id, sha256))
+    def check(self, sha256: str = SHA, script_id: str = "apt", kind: SignedKind | None = None) -> Any:
+        return self._run(lambda trust: trust.check(script_id, sha256, kind))
 
     def refusal(self, **asked: str) -> Outcome:
         with pytest.raises(Refused) as refused:

@@ -1,11 +1,17 @@
 """What an answer says about health."""
 
+from pathlib import Path
+
 import pytest
 
 from nanny_ops.machine.procedure import probe_checks
 from nanny_ops.machine.procedure.target_query import QueryResult
+from nanny_ops.machine.run import run
 from nanny_ops.protocol.probe import Probe
+from tests.support.programs import need_program
 
+#: An exit code of curl.
+UNSUPPORTED_PROTOCOL = 1
 PAGE = Probe(kind="http", port=80, status=200, body="fine")
 HEAD = "HTTP/1.1 200 OK\r\nServer: fine\r\n\r\n"
 
@@ -44,3 +50,11 @@ def test_no_query_exceeds_the_profile_output_limit() -> None:
         probe_checks.build_query(Probe(kind=kind)) for kind in ("unit", "command", "load", "services", "tcp", "http")
     ]
     assert max(one.max_output for one in asked) == probe_checks.PROFILE_MAX_OUTPUT
+
+
+def test_curl_in_a_machine_speaks_no_other_protocol_than_http(tmp_path: Path) -> None:
+    need_program("curl")
+    (tmp_path / "file").write_text("content")
+    query = probe_checks.build_query(Probe(kind="http", url=f"file://localhost{tmp_path}/file"))
+    result = run(query.argv, timeout=query.seconds)
+    assert (result.exit_code, result.stdout) == (UNSUPPORTED_PROTOCOL, b"")
