@@ -34,7 +34,7 @@ Written by `./run docs`, for [the lab](../development/lab.md).
 `GET 15/8` means that the lab answers 15 recorded requests to a real Proxmox VE 8.4.21 and 8 to a 9.2.11 alike:
 status, reason phrase, error texts and shape of the JSON ({recorded} in all, some of them to unknown paths). Calls
 without numbers, and whatever concerns Ceph, ZFS, S.M.A.R.T. or replication, follow the published schema only; for
-high availability and migration see [what is tested](../tested.md#schedules-rollouts-and-node-maintenance).
+high availability and migration see [what is tested](../development/tested.md#schedules-rollouts-and-node-maintenance).
 Parameters and privileges are checked for every call of the schema; calls that are not
 listed, or are marked `refused`, get 501.
 

@@ -1,4 +1,4 @@
-"""Write docs/outcomes.md from the texts beside each outcome.
+"""Write docs/reference/outcomes.md from the texts beside each outcome.
 
 ``./run docs`` writes it, ``./run lint`` checks with ``--check`` that it is as it would be written.
 """
@@ -9,7 +9,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.verdict import CODES, MEANINGS
 from tools import ROOT, generated_page
 
-FILE = ROOT / "docs" / "outcomes.md"
+FILE = ROOT / "docs/reference/outcomes.md"
 
 HEAD = """# Outcomes
 
@@ -20,13 +20,13 @@ Each ended order has an outcome and a `reason`, which names the cause; `nanny-op
 |---|---|---|
 """
 TAIL = """
-Others have tables of their own: [exit codes of patch scripts](patch-scripts.md#exit-codes),
-[runs of playbooks](playbook-reference.md#outcomes-of-runs).
+Others have tables of their own: [exit codes of patch scripts](../development/patch-scripts.md#exit-codes),
+[runs of playbooks](ansible.md#outcomes-of-runs).
 """
 LEVELS_HEAD = """
 ## Levels and reasons of verdicts
 
-A [verdict](patching.md#verdicts) has the level of its worst reason.
+A [verdict](patches.md#verdicts) has the level of its worst reason.
 
 | level, the worst first | meaning |
 |---|---|

@@ -1,4 +1,4 @@
-"""Write the table of what is supported, and how that was tested, into docs/patch-scripts.md.
+"""Write the table of what is supported, and how that was tested, into docs/patching.md.
 
 ``./run support-table`` prints it, ``./run docs`` writes it, ``./run lint`` checks with ``--check`` that it is as it
 would be written. What was proved stands in tests/recorded/support.json; ``./run test e2e -k patch`` compares
@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tools import ROOT
 
-FILE = ROOT / "docs" / "patch-scripts.md"
+FILE = ROOT / "docs/patching.md"
 RECORD = ROOT / "tests" / "recorded" / "support.json"
 BEGIN, END = "<!-- support: written by ./run docs -->\n", "<!-- end of support -->\n"
 
@@ -85,7 +85,7 @@ def main(arguments: list[str], page: Path = FILE) -> int:
     if arguments == ["--check"]:
         if text == written(text):
             return 0
-        sys.stderr.write("docs/patch-scripts.md is out of date; type ./run docs\n")
+        sys.stderr.write("docs/patching.md is out of date; type ./run docs\n")
         return 1
     if arguments == ["--write"]:
         page.write_text(written(text))

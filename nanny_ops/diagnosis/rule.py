@@ -52,7 +52,7 @@ class Advice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """A cause and what proves it; docs/diagnosis-rules.md describes the keys."""
+    """A cause and what proves it; docs/reference/investigations.md describes the keys."""
 
     name: str
     title: Text

@@ -40,7 +40,7 @@ MOVES: dict[Status, frozenset[Status]] = {
 
 
 class Outcome(StrEnum):
-    """The outcome of an operation, its meaning and what to do; docs/outcomes.md is generated from it."""
+    """The outcome of an operation, its meaning and what to do; docs/reference/outcomes.md is generated from it."""
 
     meaning: str
     remedy: str

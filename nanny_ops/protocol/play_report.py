@@ -21,7 +21,7 @@ Seconds = Annotated[float, Ge(0), Le(10**7)]
 
 
 class PlayOutcome(StrEnum):
-    """The outcome of a play, which is that of its worst host; documented in docs/ansible-reference.md."""
+    """The outcome of a play, which is that of its worst host; documented in docs/reference/ansible.md."""
 
     UNREACHABLE = "unreachable"
     FAILED = "failed"

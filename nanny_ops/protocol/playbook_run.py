@@ -28,7 +28,7 @@ class RunStatus(StrEnum):
 
 
 class RunOutcome(StrEnum):
-    """The outcome of a run; documented in docs/playbook-reference.md."""
+    """The outcome of a run; documented in docs/reference/ansible.md."""
 
     OK = "ok"
     NOTHING_TO_DO = "nothing_to_do"

@@ -11,7 +11,7 @@ POLICY = re.compile(r"operations(?: =|:) \[([^\]]*)\]")
 USED = {"patch", "reboot", "prune", "investigation"}
 
 
-@pytest.mark.parametrize("page", ["policy.md", "ansible.md", "maintenance.md"])
+@pytest.mark.parametrize("page", ["permissions.md", "ansible.md", "maintenance.md"])
 def test_a_policy_allows_what_the_guides_do(page: str) -> None:
     found = POLICY.findall((DOCS / page).read_text())
     assert found

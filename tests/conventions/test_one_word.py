@@ -40,6 +40,8 @@ FOR_PROGRAMS = (
     "lab/pve/",
     "protocol/snapshot.py",  # the description by which stored snapshots are recognized
 )
+#: Pages that are written from messages, which are checked as such, or from texts for programs.
+GENERATED = {"api", "commands", "diagnostic-commands", "lab-calls", "records", "rules", "settings"}
 #: The lines of the manual that name the former words, in order to explain them.
 GLOSSARY = re.compile(r"^## Former names\n.*?(?=^## |\Z)", re.MULTILINE | re.DOTALL)
 
@@ -96,9 +98,10 @@ def _collection() -> Iterator[tuple[str, str]]:
 
 
 def _manual() -> Iterator[tuple[str, str]]:
-    pages: list[Path] = [ROOT / "README.md", COLLECTION / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+    manual = [*(ROOT / "docs").glob("*.md"), *(ROOT / "docs/reference").glob("*.md")]
+    pages: list[Path] = [ROOT / "README.md", COLLECTION / "README.md", *sorted(manual)]
     for path in pages:
-        if path.name != "settings.md":  # written from the descriptions of the settings, which are messages
+        if path.stem not in GENERATED:
             yield path.name, GLOSSARY.sub("", path.read_text())
 
 

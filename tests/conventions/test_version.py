@@ -1,4 +1,4 @@
-"""Commands in docs, examples and packaging name today's version; docs/agents.md shows an update to a later one."""
+"""Commands in docs, examples and packaging name today's version."""
 
 import re
 import subprocess
@@ -18,7 +18,7 @@ def _number(version: str) -> list[int]:
 
 def test_files_are_named_after_the_present_version() -> None:
     listed = subprocess.run(
-        ["git", "ls-files", "docs", "playbooks", "packaging", "README.md", ":!docs/agents.md"],
+        ["git", "ls-files", "docs", "playbooks", "packaging", "README.md"],
         cwd=ROOT,
         capture_output=True,
         text=True,

@@ -48,19 +48,19 @@ def test_every_channel_event_and_status_is_documented(word: str) -> None:
 def test_outcomes_are_documented_one_row_each() -> None:
     rows = [
         line.split("|")[1].strip(" `")
-        for line in (DOCS / "outcomes.md").read_text().partition("## Levels and reasons")[0].splitlines()
+        for line in (DOCS / "reference/outcomes.md").read_text().partition("## Levels and reasons")[0].splitlines()
         if "| `" in line
     ]
     assert sorted(rows) == sorted(str(outcome) for outcome in Outcome)
 
 
 def test_outcomes_of_runs_are_documented_one_row_each() -> None:
-    table = (DOCS / "playbook-reference.md").read_text().partition("## Outcomes of runs")[2]
+    table = (DOCS / "reference/ansible.md").read_text().partition("## Outcomes of runs")[2]
     rows = [line.split("|")[1].strip(" `") for line in table.splitlines() if line.startswith("| `")]
     assert sorted(rows) == sorted(str(outcome) for outcome in RunOutcome)
 
 
 def test_outcomes_of_plays_are_documented_one_row_each() -> None:
-    section = (DOCS / "ansible-reference.md").read_text().partition("| outcome of a play |")[2].partition("\n\n")[0]
+    section = (DOCS / "reference/ansible.md").read_text().partition("| outcome of a play |")[2].partition("\n\n")[0]
     rows = [line.split("|")[1].strip(" `") for line in section.splitlines() if line.startswith("| `")]
     assert sorted(rows) == sorted(str(outcome) for outcome in PlayOutcome)

@@ -28,7 +28,7 @@ from tests.support.tree import ROOT
 from tests.unit.control.conftest import emptied
 
 pytestmark = [pytest.mark.lxc, pytest.mark.postgres, pytest.mark.timeout(900)]
-EXAMPLE = tomllib.loads(re.findall(r"```toml\n(.*?)```", (ROOT / "docs/several-planes.md").read_text(), re.DOTALL)[0])
+EXAMPLE = tomllib.loads(re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)[-1])
 PATIENCE, PAUSE = 240, 0.5
 #: It prints more than nginx accepts by default, once the test lets it go on.
 SCRIPT = """#!/bin/sh

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.lxc
 
 #: Guests come and go here faster than Proxmox VE could be read; the control plane must not take them for gone.
 AGENT_SETTINGS = {"NANNY_AGENT_PROXMOX_INTERVAL": "86400"}
-OUTCOMES = Path(__file__).parents[2] / "docs" / "outcomes.md"
+OUTCOMES = Path(__file__).parents[2] / "docs/reference/outcomes.md"
 DELIVERED = r"event=delivered operation={} kind=patch outcome=(\w+)"
 #: Where scripts of these tests write down, inside the container, that they ran.
 RUNS = "var/log/runs"

@@ -23,7 +23,7 @@ from tests.support.processes import TIME_LIMIT
 pytestmark = pytest.mark.lxc
 
 AGENT_SETTINGS = {"NANNY_AGENT_PROXMOX_INTERVAL": "86400"}
-OUTCOMES = Path(__file__).parents[2] / "docs" / "outcomes.md"
+OUTCOMES = Path(__file__).parents[2] / "docs/reference/outcomes.md"
 #: Where scripts of these tests write down, inside the container, that they ran.
 RUNS = "var/log/runs"
 

@@ -61,9 +61,10 @@ def plane(folder: Path) -> Iterator[httpx.Client]:
         server.stop()
 
 
-def documented(page: str, folder: Path, plane: httpx.Client) -> str:
-    """Return the YAML of a page, with this test's address and folder."""
-    (block,) = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
+def documented(section: str, folder: Path, plane: httpx.Client) -> str:
+    """Return the YAML of a section of the reference, with this test's address and folder."""
+    text = (ROOT / "docs/reference/monitoring.md").read_text().partition(f"## {section}\n")[2].partition("\n## ")[0]
+    (block,) = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
     return block.replace("ops.example.com:8443", plane.base_url.netloc.decode()).replace("/etc/", f"{folder}/")
 
 
@@ -91,12 +92,12 @@ def until(look: Callable[[], Any]) -> Any:
     pytest.fail("It did not happen in time.")
 
 
-@pytest.mark.parametrize(("page", "jobs"), [("fleet.md", 2), ("notifications.md", 1)])
-def test_prometheus_scrapes_each_job_over_tls(page: str, jobs: int, folder: Path, plane: httpx.Client) -> None:
+@pytest.mark.parametrize(("section", "jobs"), [("Nodes, guests and updates", 2), ("Schedules and rollouts", 1)])
+def test_prometheus_scrapes_each_job_over_tls(section: str, jobs: int, folder: Path, plane: httpx.Client) -> None:
     file = folder / "prometheus" / f"{page}.yml"
     shutil.copy(ROOT / "packaging/monitoring/alerts.yml", file.parent)
     # The first scrape comes at a random time within the interval, which also limits its duration.
-    often = re.sub(r" *scrape_interval: .*\n", "", documented(page, folder, plane))
+    often = re.sub(r" *scrape_interval: .*\n", "", documented(section, folder, plane))
     file.write_text(f"global: {{scrape_interval: 3s}}\n{often}")
 
     def scraped() -> list[dict[str, Any]]:
@@ -111,7 +112,7 @@ def test_prometheus_scrapes_each_job_over_tls(page: str, jobs: int, folder: Path
 
 def test_an_alert_of_alertmanager_starts_an_investigation(folder: Path, plane: httpx.Client) -> None:
     file = folder / "alertmanager" / "alertmanager.yml"
-    file.write_text(f"route: {{receiver: nanny-ops, group_wait: 0s}}\n{documented('investigations.md', folder, plane)}")
+    file.write_text(f"route: {{receiver: nanny-ops, group_wait: 0s}}\n{documented('Investigate an alert', folder, plane)}")
     labels = {"alertname": "StorageFull", "id": "storage/pve1/local", "instance": "exporter:9221"}
     alone = ("--cluster.listen-address=", f"--storage.path={folder / 'alerts'}")
     with running("prometheus-alertmanager", file, *alone) as alertmanager:

@@ -88,6 +88,6 @@ def test_a_missing_folder_has_no_checks(checks: Path) -> None:
 
 
 def test_the_example_of_the_manual_is_critical_without_its_page(checks: Path) -> None:
-    example = re.search(r"(?s)```sh\n(#!/bin/sh\n.*?)```", (ROOT / "docs/health-check.md").read_text())[1]
+    example = re.search(r"(?s)```sh\n(#!/bin/sh\n.*?)```", (ROOT / "docs/concepts.md").read_text())[1]
     add(checks, "shop", example.replace("127.0.0.1:3000", "127.0.0.1:1"))
     assert results(checks, ["dash"]) == {"shop": (2, "The shop lists no products.")}

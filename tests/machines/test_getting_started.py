@@ -186,7 +186,7 @@ def test_the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: 
 
 def test_scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site: Site) -> None:
     soon = datetime.now(UTC) + timedelta(minutes=1)
-    site.inside("nanny-ops", "schedule", "change", "weekly", f"--time={soon:%H:%M}", "--time-zone=UTC", "--recheck=1m")
+    site.inside("nanny-ops", "schedule", "change", "all-guests", f"--time={soon:%H:%M}", "--time-zone=UTC", "--recheck=1m")
     ends = time.monotonic() + NIGHT
     while not (reports := [mail for mail in site.mailbox.mails if "/console/reports/" in text_of(mail)]):
         assert time.monotonic() < ends, (site.ask("order", "list"), [mail["Subject"] for mail in site.mailbox.mails])
@@ -219,13 +219,13 @@ def test_the_same_command_upgrades_after_a_backup(site: Site) -> None:
     settings = site.inside("cat", "/etc/nanny-ops/control.toml")
     assert ('advisory_feeds = "off"' in settings, "backup_keep = 9  # mine" in settings) == (True, True)
     assert site.node.must("cat", "/etc/nanny-ops/policy.toml") == policy
-    assert "weekly" in [schedule["name"] for schedule in site.ask("schedule", "list")]
+    assert "all-guests" in [schedule["name"] for schedule in site.ask("schedule", "list")]
     assert len(site.ask("agent", "list")) == len(site.testbed.machines)
 
 
 def test_schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) -> None:
     """A schedule warns while the helper has no token, or one that may not make snapshots."""
-    site.inside("nanny-ops", "schedule", "remove", "weekly")  # it runs at the time of day of this test
+    site.inside("nanny-ops", "schedule", "remove", "all-guests")  # it runs at the time of day of this test
     site.inside("nanny-ops", "window", "add", "once", "--cron=0 2 1 1 *", "--duration=2h", "--time-zone=UTC")
     terms = ("--window=once", f"--vmid={GOOD}", "--apply", "--protect=prefer-snapshot")  # without a backup in its place
     site.inside("nanny-ops", "schedule", "add", "web", *terms)

@@ -26,7 +26,7 @@ URL = "http://127.0.0.1:8000"
 FOLDER = "/etc/nanny-ops/playbooks"
 #: In the order's check nobody installs it, so that its name says all.
 PACKAGE = "nanny-agent_9.0.0_amd64.deb"
-#: As docs/playbooks.md has it.
+#: As docs/reference/ansible.md has it.
 KEY = "/etc/nanny-ops/playbook-ssh-key"
 DROP_IN = f"""[Service]
 LoadCredential=playbook-ssh-key:{KEY}

@@ -43,7 +43,7 @@ LABELS = {
 
 
 @router.get("/settings")
-@directory.page("Settings", "administration#change-settings-without-a-restart", role="admin")
+@directory.page("Settings", "reference/console#change-settings-without-a-restart", role="admin")
 async def show_settings(visit: AsVisit) -> Response:
     """Show the settings by group."""
     settings = await config_api.list_settings(visit.person, visit.control)

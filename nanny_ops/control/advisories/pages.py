@@ -36,7 +36,7 @@ async def list_cves(visit: AsVisit, paging: Paging, q: Text = "", show: Shown = 
 
 
 @router.get("/cves/{cve_id}")
-@directory.page("CVE", "cves#states")
+@directory.page("CVE", "cves#find-vulnerabilities")
 async def show_cve(
     visit: AsVisit, paging: Paging, cve_id: str, state: CveState | Literal["", "fixed"] = ""
 ) -> Response:
@@ -50,7 +50,7 @@ async def show_cve(
 
 
 @router.get("/cve-targets")
-@directory.page("CVEs by host and guest", "cves#what-is-not-covered", also="coverage unknown")
+@directory.page("CVEs by host and guest", "cves#limits", also="coverage unknown")
 async def list_targets(visit: AsVisit, paging: Paging, coverage: Coverage | Literal[""] = "") -> Response:
     """Show how far the advisories cover each host and guest."""
     listed = await cve_api.list_cve_targets(visit.person, visit.control, paging, coverage or None)
@@ -58,7 +58,7 @@ async def list_targets(visit: AsVisit, paging: Paging, coverage: Coverage | Lite
 
 
 @router.get("/cve-targets/{target_id}")
-@directory.page("CVEs of a host or guest", "cves#states")
+@directory.page("CVEs of a host or guest", "cves#find-vulnerabilities")
 async def show_target(visit: AsVisit, paging: Paging, target_id: str, show: Shown = "") -> Response:
     """Show the CVEs of a host or guest."""
     listed = await cve_api.get_cve_target(target_id, visit.person, visit.control, paging, show == "all")
@@ -66,7 +66,7 @@ async def show_target(visit: AsVisit, paging: Paging, target_id: str, show: Show
 
 
 @router.get("/cve-report")
-@directory.page("CVE report", "cve-report", also="audit proof evidence deadlines overdue history print csv")
+@directory.page("CVE report", "cves#prove-that-they-are-fixed", also="audit proof evidence deadlines overdue history print csv")
 async def show_cve_report(
     visit: AsVisit,
     paging: Paging,

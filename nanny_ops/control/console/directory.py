@@ -24,7 +24,7 @@ class Listing:
     role: Role
     #: Other words by which it is found.
     also: str
-    #: Of a page: its page of the manual, such as ``patching#holds``.
+    #: Of a page: its page of the manual, such as ``patching#hold-a-package``.
     manual: str = ""
     #: Of an action: the page that has its form, or the list in which its object is chosen.
     at: str = ""
@@ -63,7 +63,7 @@ def manual_of(endpoint: Callable[..., Any], routes: Sequence[BaseRoute]) -> str:
     listing = LISTINGS.get(endpoint)
     if listing and not listing.manual:
         listing = pages(routes).get(listing.page)
-    return listing.manual if listing else "console"
+    return listing.manual if listing else "README"
 
 
 def _declare(listing: Listing) -> Callable[[F], F]:

@@ -15,7 +15,7 @@ router = make_router("/console/findings")
 
 
 @router.get("")
-@directory.page("Findings", "findings", also="backup certificate snapshot muted")
+@directory.page("Findings", "fleet#findings", also="backup certificate snapshot muted")
 async def list_findings(
     visit: AsVisit, paging: Paging, state: FindingState | Literal[""] = "", kind: FindingKind | Literal[""] = ""
 ) -> Response:

@@ -5,7 +5,7 @@ import re
 from nanny_ops.control.llm.provider import Prompt
 from nanny_ops.errors import ModelMisconfigured
 
-#: The context that docs/models.md asks for, and the smallest that is taken for one.
+#: The context that docs/investigations.md asks for, and the smallest that is taken for one.
 RECOMMENDED, SMALLEST = 32_768, 512
 #: Characters that a token of these requests has at most on average; a run of one character counts once.
 _LONGEST, _RUN = 4.6, re.compile(r"(.)\1{2,}")

@@ -48,7 +48,7 @@ async def show_new_notification(visit: AsVisit, by: Literal["mail", "url"] = "ma
 
 
 @router.get("/notifications/{target}")
-@directory.page("Notification", "notifications#see-what-was-sent")
+@directory.page("Notification", "troubleshooting#no-report-has-come")
 async def show_notification(visit: AsVisit, target: str, paging: Paging) -> Response:
     """Show a target with its messages, and to an admin its form."""
     found = await notification_api.get_notification_target(target, visit.person, visit.control)

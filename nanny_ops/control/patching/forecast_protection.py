@@ -15,7 +15,7 @@ from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, backup_gap
 
-NO_ACCESS = "Its node has no API token for jobs (docs/install.md, Tokens of Proxmox VE)."
+NO_ACCESS = "Its node has no API token for jobs (docs/reference/installation.md, Tokens of Proxmox VE)."
 FUSE = "It may use FUSE; while it has such a mount, it gets no snapshot or new backup, which could hang it."
 NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
 UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."

@@ -21,7 +21,7 @@ router = make_router()
 
 
 @router.get("/playbooks")
-@directory.page("Playbooks", "playbooks", also="ansible")
+@directory.page("Playbooks", "ansible#run-playbooks-on-the-control-plane", also="ansible")
 async def show_playbooks(visit: AsVisit, paging: Paging) -> Response:
     """List the playbooks and the runs; without Ansible, say how to install it."""
     try:
@@ -36,7 +36,7 @@ async def show_playbooks(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.get("/playbooks/{name}")
-@directory.page("Playbook", "playbooks")
+@directory.page("Playbook", "ansible#run-playbooks-on-the-control-plane")
 async def show_playbook(visit: AsVisit, name: str, paging: Paging) -> Response:
     """Show a playbook with a form for its variables, and its runs."""
     playbook = await playbook_api.get_playbook(name, visit.person, visit.control)
@@ -60,7 +60,7 @@ async def start_run(visit: AsVisit, name: str) -> Response:
 
 
 @router.get("/playbook-runs/{run_id}")
-@directory.page("Playbook run", "playbook-reference#outcomes-of-runs")
+@directory.page("Playbook run", "reference/ansible#outcomes-of-runs")
 async def show_run(visit: AsVisit, run_id: str, paging: Paging) -> Response:
     """Show a run: the recap of each host, its events, and for operators its output."""
     run = await playbook_run_api.get_playbook_run(run_id, visit.person, visit.control)

@@ -12,14 +12,14 @@ router = make_router()
 
 
 @router.get("/reports")
-@directory.page("Reports", "notifications#the-report", also="morning digest night")
+@directory.page("Reports", "notifications#read-the-report", also="morning digest night")
 async def show_reports(visit: AsVisit, paging: Paging, full: bool = False) -> Response:
     """Show the report of the last run, beside the list of all."""
     return await _show(visit, paging, "", full=full)
 
 
 @router.get("/reports/{report_id}")
-@directory.page("Report", "notifications#the-report")
+@directory.page("Report", "notifications#read-the-report")
 async def show_report(visit: AsVisit, report_id: str, paging: Paging, full: bool = False) -> Response:
     """Show a report, beside the list of all."""
     return await _show(visit, paging, report_id, full=full)

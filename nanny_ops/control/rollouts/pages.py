@@ -22,7 +22,7 @@ NOTICES: dict[RolloutAction, str] = {
 
 
 @router.get("/rollouts")
-@directory.page("Rollouts", "rollouts", also="rings")
+@directory.page("Rollouts", "schedules#rings-and-approval", also="rings")
 async def show_rollouts(visit: AsVisit, paging: Paging, state: RolloutState | Literal[""] = "") -> Response:
     """List rollouts."""
     listed = await rollout_api.list_rollouts(visit.person, visit.control, paging, state=state or None)
@@ -30,7 +30,7 @@ async def show_rollouts(visit: AsVisit, paging: Paging, state: RolloutState | Li
 
 
 @router.get("/rollouts/{rollout_id}")
-@directory.page("Rollout", "rollouts")
+@directory.page("Rollout", "schedules#rings-and-approval")
 async def show_rollout(
     visit: AsVisit,
     rollout_id: str,
@@ -53,7 +53,7 @@ async def show_rollout(
 
 
 @router.get("/rollouts/{rollout_id}/plan")
-@directory.page("Plan of a rollout", "rollouts#read-the-plan")
+@directory.page("Plan of a rollout", "schedules#rings-and-approval")
 async def show_plan(visit: AsVisit, rollout_id: str, paging: Paging) -> Response:
     """Show a plan. The page is not live: the hash in its form must be that of what the person has read."""
     rollout = await rollout_api.get_rollout(rollout_id, visit.person, visit.control)

@@ -22,7 +22,7 @@ Text = Annotated[str, Form()]
 
 
 @router.get("/scripts")
-@directory.page("Scripts", "patch-scripts", also="signing keys")
+@directory.page("Scripts", "development/patch-scripts", also="signing keys")
 async def show_scripts(visit: AsVisit, paging: Paging) -> Response:
     """List the scripts with who has signed them, and the signing keys."""
     listed = await script_api.list_scripts(visit.person, visit.control, paging)
@@ -50,7 +50,7 @@ async def add_script(visit: AsVisit, content: Text = "", team_id: Text = "") -> 
 
 
 @router.get("/scripts/{script_id}")
-@directory.page("Script", "signatures")
+@directory.page("Script", "permissions#sign-your-own-scripts")
 async def show_script(visit: AsVisit, script_id: str) -> Response:
     """Show a script's content and signatures."""
     script, signers = await visit.control.database.read(

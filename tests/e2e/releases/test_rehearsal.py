@@ -23,7 +23,7 @@ from tests.support.tree import ROOT
 #: Seconds for a rehearsed patch, most of which watches the clone and the guest.
 PATCH = 1500
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(PATCH + 300)]
-COMMANDS = re.findall(r"```sh\n(.*)\n```", (ROOT / "docs/rehearsal.md").read_text())
+COMMANDS = re.findall(r"```sh\n(.*)\n```", (ROOT / "docs/release-upgrades.md").read_text())
 #: A package that configures nginx, which reads its configuration only at its next start.
 PACKAGE, FILE = "site-settings", "etc/nginx/conf.d/site.conf"
 GOOD, HARMFUL = "keepalive_requests 50;\n", "keep_alive yes;\n"

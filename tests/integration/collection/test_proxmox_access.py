@@ -82,7 +82,7 @@ def cluster(whole_lab: Lab) -> Iterator[Cluster]:
 
 
 def test_the_documented_privileges_are_those_that_the_role_grants() -> None:
-    page = (ROOT / "docs/ansible-reference.md").read_text()
+    page = (ROOT / "docs/reference/ansible.md").read_text()
     rows = re.findall(r"^\| (?:always|`(look|jobs): (\w+)`) \| [^|]+ \| ([^|]+) \| ([^|]+) \|$", page, re.MULTILINE)
     assert {name or "look" for _, name, _, _ in rows} == set(PERMISSIONS)
     variables = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/proxmox_access/vars/main.yml"

@@ -124,7 +124,7 @@ def value_of(site: Site, method: str, path: str, parameter: re.Match[str]) -> st
         "{action}$": "pause",
         "{collection}$": "scripts",
         "/playbooks/{name}$": "hello",
-        "/manual/{name:path}$": "policy",
+        "/manual/{name:path}$": "permissions",
         "/tools/{name}$": "scan_targets",
     }
     if value := next((value for pattern, value in fixed.items() if re.search(pattern, before)), ""):

@@ -11,7 +11,7 @@ from nanny_ops.errors import SettingsError
 from tests.diagnosis_faults.replay import replay
 from tests.support.tree import ROOT
 
-EXAMPLE = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/diagnosis-rules.md").read_text(), re.DOTALL)[0]
+EXAMPLE = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/investigations.md").read_text(), re.DOTALL)[0]
 MISTAKES = [
     ("title", "titel", "unknown key 'titel'; the closest is 'title'"),
     ('"disk_space"', '"disk-space"', "the closest is 'disk_space'"),
@@ -69,5 +69,5 @@ def test_a_tentative_site_rule_follows_the_topics_of_its_words_and_not_a_complai
 
 
 def test_the_manual_lists_the_topics() -> None:
-    text = (ROOT / "docs/diagnosis-rules.md").read_text()
+    text = (ROOT / "docs/development/diagnosis.md").read_text()
     assert [topic for topic in TOPICS if f"`{topic}`" not in text] == []

@@ -52,7 +52,7 @@ def test_the_manual_has_every_option(capsys: pytest.CaptureFixture[str]) -> None
     with pytest.raises(SystemExit):
         parse("--help")
     listed = {word.strip("[],;") for word in capsys.readouterr().out.split() if word.startswith("--")} - {"--help"}
-    page = (ROOT / "docs/install.md").read_text()
+    page = (ROOT / "docs/reference/installation.md").read_text()
     assert [option for option in sorted(listed) if f"`{option}" not in page] == []
 
 

@@ -37,4 +37,4 @@ FAILING = {"degraded": ("degraded", "unknown", "failed"), "warning": ("degraded"
 FAIL_ON_HELP = "Wait, and fail from this verdict on"
 #: Filters of every list of orders.
 OrderStatus = Annotated[str, choice(Status, "Only with this status", "--status")]
-OrderOutcome = Annotated[str, choice(Outcome, "Only with this outcome, as in docs/outcomes.md", "--outcome")]
+OrderOutcome = Annotated[str, choice(Outcome, "Only with this outcome, as in docs/reference/outcomes.md", "--outcome")]

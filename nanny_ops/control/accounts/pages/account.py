@@ -22,7 +22,7 @@ Text = Annotated[str, Form(max_length=1024)]
 
 
 @router.get("/users")
-@directory.page("Users", "administration#teams-and-roles", role="admin", also="accounts teams")
+@directory.page("Users", "permissions#users-and-teams", role="admin", also="accounts teams")
 async def show_users(visit: AsVisit, paging: Paging) -> Response:
     """List the accounts that the person manages."""
     users = await account_api.list_users(visit.person, visit.control, paging)
@@ -42,7 +42,7 @@ async def add_user(visit: AsVisit, team_id: Text = "") -> Response:
 
 
 @router.get("/users/{user_id}")
-@directory.page("User", "administration#teams-and-roles", role="admin")
+@directory.page("User", "permissions#users-and-teams", role="admin")
 async def show_user(visit: AsVisit, user_id: str) -> Response:
     """Show an account with its roles."""
     if user_id == visit.person.id:
@@ -103,7 +103,7 @@ async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
 
 
 @router.get("/account")
-@directory.page("Your account", "administration#teams-and-roles", also="profile")
+@directory.page("Your account", "permissions#users-and-teams", also="profile")
 async def show_own_account(visit: AsVisit, *, changed: bool = False) -> Response:
     """Show the person's own account."""
     settings, me = visit.control.settings, await get_current_user(visit.request, visit.person, visit.control)

@@ -18,7 +18,7 @@ router = make_router()
 
 
 @router.get("/audit")
-@directory.page("Audit log", "administration#audit-log", role="admin")
+@directory.page("Audit log", "reference/accounts#audit-log", role="admin")
 async def show_audit_log(
     visit: AsVisit,
     paging: Paging,

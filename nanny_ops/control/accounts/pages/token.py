@@ -19,7 +19,7 @@ LIFETIMES = [(3600, "1 hour"), (DAY, "1 day"), *((days * DAY, f"{days} days") fo
 
 
 @router.get("/tokens")
-@directory.page("Tokens", "administration")
+@directory.page("Tokens", "permissions#users-and-teams")
 async def show_tokens(visit: AsVisit, paging: Paging, kind: Kind = "api") -> Response:
     """List the tokens of one kind."""
     tokens = await (token_api.list_tokens if kind == "api" else token_api.list_enrollment_tokens)(

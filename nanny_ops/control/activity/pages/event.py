@@ -31,7 +31,7 @@ TITLES = {
 
 
 @router.get("/events")
-@directory.page("Events", "fleet#follow-events")
+@directory.page("Events", "reference/events")
 async def list_events(visit: AsVisit, paging: Paging, kind: str = "") -> Response:
     """Show events, newest first."""
     listed = await event_api.list_events(visit.person, visit.control, paging, kind)

@@ -12,7 +12,7 @@ router = make_router()
 
 
 @router.get("")
-@directory.page("Overview", "console#see-what-needs-attention", also="status home")
+@directory.page("Overview", "fleet#in-the-console", also="status home")
 async def show_overview(visit: AsVisit) -> Response:
     """Show problems, security updates and recent orders."""
     guests, settings = await all_guests(visit), visit.control.settings

@@ -77,7 +77,7 @@ def _indirect(visit: Visit, pages: dict[str, directory.Listing], text: str) -> l
 
 
 @router.get("/search")
-@directory.page("Search", "console#keys")
+@directory.page("Search", "reference/console#keys")
 async def show_search(visit: AsVisit, q: str = "") -> Response:
     """Show the same as a page."""
     return visit.render("search.html", text=q, hits=await find(visit, q))

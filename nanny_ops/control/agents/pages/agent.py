@@ -17,7 +17,7 @@ router = make_router("/console/agents")
 
 
 @router.get("")
-@directory.page("Agents", "agents")
+@directory.page("Agents", "install#add-a-node")
 async def list_agents(visit: AsVisit, paging: Paging) -> Response:
     """Show agents with the updates of their hosts."""
     listed = await agent_api.list_agents(visit.person, visit.control, paging)
@@ -29,7 +29,7 @@ async def list_agents(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.get("/{agent_id}")
-@directory.page("Agent", "agents")
+@directory.page("Agent", "install#add-a-node")
 async def show_agent(visit: AsVisit, agent_id: str) -> Response:
     """Show an agent, its policy and its host."""
     agent = await agent_api.get_agent(agent_id, visit.person, visit.control)

@@ -11,7 +11,7 @@ router = make_router("/console/join")
 
 
 @router.get("")
-@directory.page("Join a node", "agents#join-a-node", role="operator", also="add install agent cluster line")
+@directory.page("Join a node", "install#add-a-node", role="operator", also="add install agent cluster line")
 async def show_join(visit: AsVisit) -> Response:
     """Explain the line, and offer to create it."""
     return visit.render("join.html", made=None)

@@ -43,7 +43,7 @@ Id = Annotated[str, Form(max_length=64)]
 
 
 @router.get("")
-@directory.page("Chat", "chat", also="assistant")
+@directory.page("Chat", "investigations#ask-about-the-fleet", also="assistant")
 async def start_chat(visit: AsVisit, paging: Paging, *, archived: bool = False) -> Response:
     """Offer a new conversation, and list the earlier ones."""
     found, total = await visit.control.database.read(
@@ -72,7 +72,7 @@ async def send_question(
 
 
 @router.get("/runs/{run_id}")
-@directory.page("Evidence of an answer", "chat#how-an-answer-is-made")
+@directory.page("Evidence of an answer", "reference/assistant#how-an-answer-is-made")
 async def show_evidence(visit: AsVisit, run_id: str) -> Response:
     """Show each tool of a run with its arguments, its result and its sources."""
     run = await visit.control.database.read(
@@ -102,7 +102,7 @@ async def decide_action(
 
 
 @router.get("/{thread_id}")
-@directory.page("Conversation", "chat#return-to-a-conversation")
+@directory.page("Conversation", "investigations#ask-about-the-fleet")
 async def show_chat(visit: AsVisit, thread_id: str, skip: Annotated[int, Query(ge=0, le=2**31)] = 0) -> Response:
     """Show the messages of a thread, without the newest ``skip``."""
     found = await visit.control.database.read(lambda tx: _read(tx, visit, thread_id, skip))

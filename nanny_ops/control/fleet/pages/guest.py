@@ -43,7 +43,7 @@ async def all_guests(visit: Visit, *, rated: bool = True) -> list[Entry]:
 
 
 @router.get("")
-@directory.page("Guests", "console#find-a-guest", also="containers virtual machines")
+@directory.page("Guests", "fleet#in-the-console", also="containers virtual machines")
 async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response:
     """Show a page of the guests that match."""
     entries = await all_guests(visit, rated=query.needs_updates)

@@ -21,7 +21,7 @@ router = make_router("/console/nodes")
 
 
 @router.get("")
-@directory.page("Nodes", "fleet#inspect-clusters-nodes-and-guests", also="clusters hosts")
+@directory.page("Nodes", "fleet", also="clusters hosts")
 async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: str = "") -> Response:
     """Show clusters and nodes; the whole ``name`` of one node leads to its page."""
     nodes, clusters = await visit.control.database.read(
@@ -40,7 +40,7 @@ async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: st
 
 
 @router.get("/{node_id}")
-@directory.page("Node", "fleet#inspect-clusters-nodes-and-guests")
+@directory.page("Node", "fleet")
 async def show_node(visit: AsVisit, node_id: str, period: chart_pages.Period = "") -> Response:
     """Show all that is known of a node."""
     person, now = visit.person, visit.now

@@ -12,7 +12,7 @@ router = make_router()
 
 
 @router.get("/storage")
-@directory.page("Storage", "fleet#inspect-clusters-nodes-and-guests")
+@directory.page("Storage", "fleet")
 async def list_storages(visit: AsVisit, paging: Paging) -> Response:
     """Show storages, the fullest first."""
     found = await shared_read.read(

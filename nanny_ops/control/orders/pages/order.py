@@ -74,7 +74,7 @@ Wanted = Annotated[OrderQuery, Depends(_read_query)]
 
 
 @router.get("/orders")
-@directory.page("Orders", "concepts#order", also="history")
+@directory.page("Orders", "concepts#words", also="history")
 async def list_orders(visit: AsVisit, paging: Paging, query: Wanted) -> Response:
     """Show orders, newest first."""
     wanted = query.for_visit(visit)
@@ -104,7 +104,7 @@ def _row(row: order_history.NamedOrder) -> tuple[object, ...]:
 
 
 @router.get("/orders/{order_id}")
-@directory.page("Order", "outcomes")
+@directory.page("Order", "reference/outcomes")
 async def show_order(visit: AsVisit, order_id: str) -> Response:
     """Show an order while it runs, and its result."""
     order = await visit.control.database.read(lambda tx: order_service.get(tx, visit.person, order_id))

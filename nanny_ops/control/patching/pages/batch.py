@@ -60,7 +60,7 @@ async def create_dry_run(
 
 
 @router.get("/{batch_id}")
-@directory.page("Batch", "console#patch-guests")
+@directory.page("Batch", "patching#in-the-console")
 async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
     """Show a batch with its packages, and the progress of the order that has been running longest."""
 

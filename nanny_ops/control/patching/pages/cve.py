@@ -17,7 +17,7 @@ Text = Annotated[str, Form(max_length=64)]
 
 
 @router.get("")
-@directory.page("Fix a CVE", "patching#fix-a-cve", role="operator")
+@directory.page("Fix a CVE", "cves#fix-a-cve", role="operator")
 async def show_cve_fix(visit: AsVisit, cve_id: str) -> Response:
     """Say for each team of the person what a rollout would do, or why there can be none."""
     cve, plans, obstacles = normalize(cve_id), [], []

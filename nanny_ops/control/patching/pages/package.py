@@ -20,7 +20,7 @@ Name = Annotated[str, Query(max_length=255)]
 
 
 @router.get("/updates")
-@directory.page("Updates", "console#find-the-targets-that-need-a-package", also="pending packages")
+@directory.page("Updates", "fleet#in-the-console", also="pending packages")
 async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: bool = False) -> Response:
     """Show the pending packages, security updates first."""
     pending = await shared_read.read(visit, "updates", lambda tx: package_store.count_pending(tx, visit.person.teams))
@@ -41,7 +41,7 @@ def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
 
 
 @router.get("/updates/package")
-@directory.page("Package", "console#find-the-targets-that-need-a-package")
+@directory.page("Package", "fleet#in-the-console")
 async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
     """Show where one package is pending; its name is in the query, since it may contain a slash."""
     wanted = package_store.PackageFilter(name=name, pending=True)
@@ -52,7 +52,7 @@ async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
 
 
 @router.get("/updates/installed")
-@directory.page("Installed packages", "patching#find-an-installed-package", also="find version inventory")
+@directory.page("Installed packages", "reference/fleet#installed-packages", also="find version inventory")
 async def find_installed(visit: AsVisit, paging: Paging, name: Name = "", version: Name = "") -> Response:
     """Show where a package is installed, and in which versions."""
     found, problem = None, ""

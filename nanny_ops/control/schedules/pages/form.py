@@ -28,7 +28,7 @@ MAX_WINDOWS = 500
 
 
 @router.get("/new-schedule")
-@directory.page("New schedule", "schedules#the-first-patch-run", role="operator")
+@directory.page("New schedule", "schedules", role="operator")
 async def show_form(visit: AsVisit) -> Response:
     """Show the form with the careful defaults."""
     return await _render(visit, None, sent_before(visit))

@@ -27,7 +27,7 @@ OCCURRENCES = 6
 
 
 @router.get("/windows")
-@directory.page("Windows", "schedules#define-a-window", also="blackouts holidays")
+@directory.page("Windows", "schedules#windows-and-blackouts", also="blackouts holidays")
 async def list_windows(visit: AsVisit, paging: Paging) -> Response:
     """List windows with the schedules that use them."""
     listed = await window_api.list_windows(visit.person, visit.control, paging)
@@ -38,7 +38,7 @@ async def list_windows(visit: AsVisit, paging: Paging) -> Response:
 
 
 @router.get("/new-window")
-@directory.page("New window", "schedules#define-a-window", role="operator")
+@directory.page("New window", "schedules#windows-and-blackouts", role="operator")
 async def show_new_window(visit: AsVisit) -> Response:
     """Show the empty form."""
     return await _render(visit, None, sent_before(visit))
@@ -58,7 +58,7 @@ async def add_window(visit: AsVisit) -> Response:
 
 
 @router.get("/windows/{window_id}")
-@directory.page("Window", "schedules#define-a-window")
+@directory.page("Window", "schedules#windows-and-blackouts")
 async def show_window(visit: AsVisit, window_id: str) -> Response:
     """Show a window with its next occurrences, and to operators its form."""
     return await _render(visit, await window_api.get_window(window_id, visit.person, visit.control), sent_before(visit))

@@ -84,7 +84,7 @@ def run(fleet: TestClient, mirror: str, tmp_path: Path, monkeypatch: pytest.Monk
 
 
 def test_the_commands_of_the_manual(run: Run, fleet: TestClient) -> None:
-    lines = re.findall(r"^nanny-ops cve ([^#\n]*)", (ROOT / "docs" / "cves.md").read_text(), re.MULTILINE)
+    lines = re.findall(r"^nanny-ops cve (?!report)([^#\n]*)", (ROOT / "docs" / "cves.md").read_text(), re.MULTILINE)
     printed = {}
     for line in lines:
         result = run(line)

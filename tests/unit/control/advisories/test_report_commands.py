@@ -1,4 +1,4 @@
-"""The commands of docs/cve-report.md, and the report in the API, the console and the overview."""
+"""The commands of docs/cves.md, and the report in the API, the console and the overview."""
 
 import re
 from datetime import timedelta
@@ -18,7 +18,7 @@ __all__ = ["mirror", "run"]
 
 def test_the_commands_of_the_manual(run: Run, tmp_path: Path) -> None:
     run("enable")
-    lines = re.findall(r"^nanny-ops cve ([^#\n]*)", (ROOT / "docs" / "cve-report.md").read_text(), re.MULTILINE)
+    lines = re.findall(r"^nanny-ops cve (report[^#\n]*)", (ROOT / "docs" / "cves.md").read_text(), re.MULTILINE)
     results = [run(line) for line in lines]
     assert [result.exception for result in results] == [None] * 4
     assert all(f"{HOLE} web1 openssh open" in " ".join(result.stdout.split()) for result in results[:2])

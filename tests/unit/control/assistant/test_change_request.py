@@ -158,7 +158,7 @@ async def test_a_plan_without_protection_says_so_first(known: Site) -> None:
 def test_the_requests_in_the_docs_are_accepted(site: Site) -> None:
     night = WindowRequest(name="night", cron="0 5 * * *", duration_seconds=7200)
     site.database.write_now(lambda tx: window_service.create(tx, site.person, night, site.now))
-    section = (ROOT / "docs" / "chat.md").read_text().partition("## Requests")[2].partition("\n## ")[0]
+    section = (ROOT / "docs/reference/assistant.md").read_text().partition("## Requests")[2].partition("\n## ")[0]
     examples = re.findall("`([^`]+)`", "".join(re.findall(r"(?m)^\|.*", section)))
     assert len(examples) > 15
     assert site.view(lambda view: [text for text in examples if not changes(view, text)]) == []

@@ -28,5 +28,5 @@ def test_rows_are_limited_and_counted(known: Site) -> None:
 
 
 def test_the_reference_lists_each_tool_with_its_purpose() -> None:
-    page = (ROOT / "docs" / "chat.md").read_text()
+    page = (ROOT / "docs/reference/assistant.md").read_text()
     assert [tool.name for tool in registry.describe() if f"| `{tool.name}` | {tool.purpose} |" not in page] == []

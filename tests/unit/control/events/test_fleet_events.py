@@ -118,6 +118,6 @@ def test_every_kind_is_described() -> None:
 
 
 def test_every_kind_is_in_the_documentation() -> None:
-    section = (ROOT / "docs" / "fleet.md").read_text().partition("| events | details |")[2].partition("\n\n")[0]
+    section = (ROOT / "docs/reference/events.md").read_text().partition("| events | details |")[2].partition("\n\n")[0]
     first_cells = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
     assert sorted(re.findall(r"`([\w.]+)`", " ".join(first_cells))) == sorted(fleet_events.KINDS)

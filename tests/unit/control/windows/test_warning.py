@@ -105,7 +105,7 @@ def test_documented_rules_warn_only_where_the_docs_say_so() -> None:
     def judged(option: str, value: str) -> list[str]:
         return warnings("@daily", duration_seconds=parse_duration(value)) if option == "duration" else warnings(value)
 
-    rules, _, mistakes = (ROOT / "docs" / "schedules.md").read_text().partition("### Warnings")
+    rules, _, mistakes = (ROOT / "docs/reference/windows.md").read_text().partition("### Warnings")
     option = r"`--(cron|rrule|duration) '?([^'`]+)'?`"
     assert [bool(judged(*found)) for found in re.findall(option, rules)] == [False] * 6
     assert [bool(judged(*found)) for found in re.findall(option, mistakes)] == [True, False] * 7

@@ -61,7 +61,7 @@ def test_users_roles_and_tokens_are_created_once_and_removed(lab: Lab, tmp_path:
 def test_the_documented_command_allows_destroying_only_the_guests_of_one_pool(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    (line,) = re.findall(r"^nanny-agent join (.*)$", (ROOT / "docs/rehearsal.md").read_text(), re.MULTILINE)
+    (line,) = re.findall(r"^nanny-agent join (.*)$", (ROOT / "docs/release-upgrades.md").read_text(), re.MULTILINE)
     parser, file = argparse.ArgumentParser(), tmp_path / "policy.toml"
     add_options(parser, "join")
     parser.set_defaults(url="", ca_file="", config=str(tmp_path / "agent.toml"))

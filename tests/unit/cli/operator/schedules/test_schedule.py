@@ -64,11 +64,11 @@ def test_the_example_of_the_manual(run: Run, fleet: TestClient) -> None:
         dry = fleet.post("/api/patches", json={"agent_id": "a1", "vmid": vmid, "mode": "dry-run"}).json()["id"]
         Reporter(fleet).finish(dry, *(("curl", "openssl") if vmid < 112 else ()))
     page = (ROOT / "docs" / "schedules.md").read_text()
-    line, shown = re.search(r"\$ nanny-ops schedule (add weekly .*?)\n(.*?)```", page, re.DOTALL).groups()
+    line, shown = re.search(r"\$ nanny-ops schedule (add all-guests .*?)\n(.*?)```", page, re.DOTALL).groups()
     assert run(f"{line} --preview").stdout.splitlines()[1:] == shown.splitlines()[1:]
     assert fleet.get("/api/windows").json()["total"] == 0
     assert run(line).stdout == shown
-    assert run("preview weekly").stdout.splitlines()[1:] == shown.splitlines()[1:]
+    assert run("preview all-guests").stdout.splitlines()[1:] == shown.splitlines()[1:]
 
 
 def test_the_command_of_the_preview_adds_the_careful_defaults(run: Run, fleet: TestClient) -> None:
@@ -77,7 +77,7 @@ def test_the_command_of_the_preview_adds_the_careful_defaults(run: Run, fleet: T
         " ".join(run("preview weekly").stdout.split()).partition("run: nanny-ops schedule ")[2].partition(" - ")[0]
     )
     assert (command, stored(fleet, "weekly")["after_failure"]) == ("change weekly --careful", "wait")
-    assert f"`nanny-ops schedule {command}`" in (ROOT / "docs" / "schedules.md").read_text()
+    assert f"`nanny-ops schedule {command.replace('weekly', 'NAME')}`" in (ROOT / "docs/backup.md").read_text()
     assert run(f"{command} --versions newest").exit_code == 0
     new, policy = stored(fleet, "weekly"), stored(fleet, "weekly")["policy"]
     terms = ("after_failure", "halt_on", "versions", "reboot", "time")

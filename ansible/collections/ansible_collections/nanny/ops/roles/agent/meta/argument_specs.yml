@@ -53,7 +53,7 @@ argument_specs:
         default: {}
       agent_policy:
         description:
-          - The machine's policy, with the keys in C(docs/policy.md).
+          - The machine's policy, with the keys in C(docs/permissions.md).
           - If unset, the file is left unchanged; without a file, only read-only work is allowed. An empty dictionary
             allows all patches.
         type: dict
