@@ -186,7 +186,9 @@ def test_the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: 
 
 def test_scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site: Site) -> None:
     soon = datetime.now(UTC) + timedelta(minutes=1)
-    site.inside("nanny-ops", "schedule", "change", "all-guests", f"--time={soon:%H:%M}", "--time-zone=UTC", "--recheck=1m")
+    site.inside(
+        "nanny-ops", "schedule", "change", "all-guests", f"--time={soon:%H:%M}", "--time-zone=UTC", "--recheck=1m"
+    )
     ends = time.monotonic() + NIGHT
     while not (reports := [mail for mail in site.mailbox.mails if "/console/reports/" in text_of(mail)]):
         assert time.monotonic() < ends, (site.ask("order", "list"), [mail["Subject"] for mail in site.mailbox.mails])

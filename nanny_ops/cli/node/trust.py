@@ -33,7 +33,9 @@ def trust(settings: Settings, dependencies: Dependencies, options: argparse.Name
     where the key is stored. Raises SettingsError, SpoolError, TrustedKeysBroken.
     """
     if not settings.helper_socket and options.helper_config is None:
-        raise SettingsError("This agent starts jobs itself and needs no keys for a helper; see docs/reference/privileges.md.")
+        raise SettingsError(
+            "This agent starts jobs itself and needs no keys for a helper; see docs/reference/privileges.md."
+        )
     helper_config = helper_settings.load(Path(options.helper_config) if options.helper_config else None)
     if helper_config.trusted_keys_file.exists():
         print(f"The helper trusts the keys in {helper_config.trusted_keys_file}, and no others.")

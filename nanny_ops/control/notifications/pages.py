@@ -19,7 +19,7 @@ from nanny_ops.protocol.text.plural import counted
 
 router = make_router()
 LIST = "/console/notifications"
-MANUAL = "notifications#add-a-target"
+MANUAL = "notifications"
 #: Each rule: its name, and what it sends.
 RULES = {
     "digest": ("Report", "after each patch run, rollout and node maintenance"),

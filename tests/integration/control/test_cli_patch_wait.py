@@ -83,5 +83,7 @@ def test_a_lost_agent_or_control_plane_is_an_unknown_end() -> None:
 
 
 def test_the_documented_codes_are_the_real_ones() -> None:
-    rows = re.findall(r"^\| (\d+) \|(.*)", PAGE.partition("## Exit codes of a patch")[2].partition("\n## ")[0], re.MULTILINE)
+    rows = re.findall(
+        r"^\| (\d+) \|(.*)", PAGE.partition("## Exit codes of a patch")[2].partition("\n## ")[0], re.MULTILINE
+    )
     assert {name: int(code) for code, text in rows for name in re.findall(r"`(\w+)`", text)} == patch_wait.CODES

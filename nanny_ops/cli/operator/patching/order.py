@@ -87,7 +87,9 @@ def list_orders(
         str, typer.Option(help="Only those placed with this batch.", callback=prefix_callback("patch-batches"))
     ] = "",
     status: OrderStatus = "",
-    outcome: Annotated[str, choice(ALL_OUTCOMES, "Only with this outcome, as in docs/reference/outcomes.md", "--outcome")] = "",
+    outcome: Annotated[
+        str, choice(ALL_OUTCOMES, "Only with this outcome, as in docs/reference/outcomes.md", "--outcome")
+    ] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
 ) -> None:

@@ -59,7 +59,13 @@ def typed(fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_the_page_lists_every_check() -> None:
     assert (
-        dict(re.findall(r"^\| `([a-z0-9-]+)` \| (.*) \|$", (ROOT / "docs/reference/releases.md").read_text().partition("## The steps")[0], re.MULTILINE))
+        dict(
+            re.findall(
+                r"^\| `([a-z0-9-]+)` \| (.*) \|$",
+                (ROOT / "docs/reference/releases.md").read_text().partition("## The steps")[0],
+                re.MULTILINE,
+            )
+        )
         == CHECKS
     )
 

@@ -19,7 +19,9 @@ def section(name: str) -> sections.Section:
 
 
 def test_the_documentation_has_each_part_with_its_interval_and_privileges() -> None:
-    rows = re.findall(r"^\| (`\w+\.\w+`.*?) \|(.*)\|$", (ROOT / "docs/reference/privileges.md").read_text(), re.MULTILINE)
+    rows = re.findall(
+        r"^\| (`\w+\.\w+`.*?) \|(.*)\|$", (ROOT / "docs/reference/privileges.md").read_text(), re.MULTILINE
+    )
     cells = {names: [cell.strip() for cell in rest.split("|")] for names, rest in rows}
     documented = {name: cells[names] for names in cells for name in re.findall(r"`([\w.]+)`", names)}
     assert documented.pop("guest.config")[1] == "change"
