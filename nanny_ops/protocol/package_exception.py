@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar
 from annotated_types import MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.patch_order import HoldScope
 
 #: Days of a proposed hold. It holds the package and not one version, so it must end before the next fix is long due.
@@ -67,6 +68,28 @@ class PackageException:
     unreached: list[UnaffectedOrder] = field(default_factory=list)
     #: After it was added: a warning if it matches no known package; else empty.
     hint: str = ""
+    team_id: str = ""
+    #: Set if schedules hold this one version back as the suspect of a failed patch; a user's hold is for all versions.
+    version: str = ""
+    #: For people: the user's address or the schedule's name, and the targets, tag or team.
+    held_by: str = ""
+    applies_to: str = ""
+    #: Whether a later run tries the suspect again by itself, to narrow down the cause.
+    on_trial: bool = False
+    #: The command that ends it; empty once it has ended.
+    release_command: str = ""
+
+    @property
+    def label(self) -> str:
+        """Return the package, with its version if only that is held back."""
+        return f"{self.package} {short(self.version)}".strip()
+
+    @property
+    def ends_with(self) -> str:
+        """Return what ends it apart from a date, as words that follow "until"."""
+        if not self.version:
+            return "it is released"
+        return "a later run tries it" if self.on_trial else "there is a newer version"
 
 
 @dataclass(frozen=True, kw_only=True)

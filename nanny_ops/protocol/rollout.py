@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
 from nanny_ops.protocol.patch_order import UntestedRule
@@ -186,6 +187,8 @@ class PlannedTarget:
     canary: str = ""
     #: Pending updates that are left, since their versions are suspected of having broken a target.
     held_back: list[PlannedPackage] = field(default_factory=list)
+    #: Those of its updates that a schedule would hold back, and that this rollout installs; an image has its digest.
+    suspects: list[PlannedPackage] = field(default_factory=list)
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""
     #: Features that the rollout would use and its agent or script lacks or may not use: images, restart-services,
@@ -240,6 +243,11 @@ class RolloutPlan:
     def has_host(self) -> bool:
         """Return whether a host is among the targets; its reboot would stop its guests."""
         return any(target.target == "host" for ring in self.rings for target in ring.targets)
+
+    def suspects(self) -> dict[str, str]:
+        """Return the suspects of failed patches that it would install: by package, its name with the version."""
+        found = (item for ring in self.rings for target in ring.targets for item in target.suspects)
+        return {item.name: f"{item.name} {short(item.version)}" for item in found}
 
     def packages(self) -> dict[PlannedPackage, list[str]]:
         """Return each package change with the names of its targets, security updates first."""

@@ -5,10 +5,10 @@ import typer
 from nanny_ops.errors import SettingsError
 
 
-def confirm(question: str, alternative: str = "--yes") -> bool:
-    """Ask for yes or no, no by default. Raises SettingsError if there is no input, naming the option to give."""
+def confirm(question: str, alternative: str = "--yes", *, default: bool = False) -> bool:
+    """Ask for yes or no. Raises SettingsError if there is no input, naming the option to give."""
     try:
-        return typer.confirm(question, default=False, err=True)
+        return typer.confirm(question, default=default, err=True)
     except typer.Abort as error:
         raise _unanswered(error, alternative) from None
 

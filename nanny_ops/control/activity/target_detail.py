@@ -20,9 +20,11 @@ from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, sele
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, review_store
-from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
+from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.patching.store.package_store import Package
+from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.package_exception import PackageException
 from nanny_ops.protocol.patch_report import System
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -41,7 +43,7 @@ class TargetDetail:
     system: System | None
     support: EndOfLife
     packages: list[Package]
-    holds: list[HeldPackage]
+    holds: list[PackageException]
     orders: list[NamedOrder]
 
     def is_held(self, package: str) -> bool:
@@ -95,6 +97,7 @@ def _detail(
     target, place = (f"{guest.kind}:{guest.vmid}", TaggedGuest(guest.id, guest.tags)) if guest else ("host", None)
     active = [agent for agent in members if agent.status != "revoked"]
     exceptions = hold_store.active(tx, person.chosen, now)
+    own = [row for row in exceptions if members and hold.of([row], members[0], place, target)]
     since = guest.created_at if guest else EPOCH  # before that, another guest may have had its VMID
     history = order_history.visible(person, target=target, agents=[agent.id for agent in members], since=since)
     return TargetDetail(
@@ -105,6 +108,6 @@ def _detail(
         system=assessed.system,
         support=fleet_end_of_life.get_status(assessed.system, now.date(), end_of_life_store.fetched(tx)),
         packages=review_store.waiting(tx, [agent.id for agent in active], target),
-        holds=[row for row in exceptions if members and hold.of([row], members[0], place, target)],
+        holds=hold_list.of_target(tx, person.chosen, guest.id if guest else members[0].id, own, now),
         orders=order_history.page(tx, history, HISTORY)[0],
     )

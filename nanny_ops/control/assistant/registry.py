@@ -21,6 +21,7 @@ from nanny_ops.control.assistant.tools import (
     nodes,
     patching,
     placement,
+    stored_results,
     tuning,
     updates,
 )
@@ -55,6 +56,7 @@ _MODULES = (
     cost,
     placement,
     activity,
+    stored_results,
     logs,
     knowledge,
     tuning,

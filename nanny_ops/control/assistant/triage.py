@@ -124,6 +124,8 @@ class _Planner:
         explain_unknown(self._view, intent.tools[-1], clause)
         if intent.tools == ["cve_exposure"] and not self._can_look_up(clause):
             intent = replace(intent, tools=["security_updates"])
+        if intent.tools == ["release_readiness"]:
+            clause.arguments.pop("os", None)  # "ready for Debian 13" names the goal, which no target runs yet
         arguments = self._earlier.inherited(clause, intent.tools[0]) | clause.arguments
         if intent.tools == ["start_investigation"] and not (NAMES | {"kind"}) & arguments.keys():
             raise ValidationFailed("Which host or guest do you mean?")

@@ -30,15 +30,20 @@ from nanny_ops.protocol.text.clock import stamp_optional
 SCOPES: tuple[HoldScope, ...] = ("fleet", "group", "host", "guest")
 
 
-def of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, target: str) -> list[Hold]:
-    """Return the holds of one target, one per package, with the reason of the narrowest exception."""
+def objects_of(agent: Agent, guest: TaggedGuest | None, target: str) -> dict[str, set[str]]:
+    """Return for each scope the objects whose exceptions apply to a target."""
     own = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in agent.tags}
-    objects = {
+    return {
         "fleet": {""},
         "group": own,
         "host": {agent.id} if target == "host" else set(),
         "guest": {guest.id} if guest is not None else set(),
     }
+
+
+def of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, target: str) -> list[Hold]:
+    """Return the holds of one target, one per package, with the reason of the narrowest exception."""
+    objects = objects_of(agent, guest, target)
     found: dict[str, Hold] = {}
     for scope in SCOPES:
         for row in rows:

@@ -132,15 +132,15 @@ def _package_hint(tx: Tx, row: HeldPackage) -> str:
 def to_response(row: HeldPackage, now: datetime, reached: Reach | None = None) -> PackageException:
     """Return an exception as the API shows it; ``reached`` only after a change."""
     expired = row.expires_at is not None and row.expires_at <= now
-    named = {field: "" for field in OBJECTS.values() if field}
-    if field := OBJECTS[_scope(row)]:
-        named[field] = row.object
+    named = {row.scope: row.object}
     return PackageException(
         id=row.id,
         package=row.package,
         reason=row.reason,
         scope=_scope(row),
-        **named,
+        tag=named.get("group", ""),
+        agent_id=named.get("host", ""),
+        guest_id=named.get("guest", ""),
         created_by=row.created_by,
         created_at=stamp(row.created_at),
         expires_at=stamp_optional(row.expires_at),

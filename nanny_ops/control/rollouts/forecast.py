@@ -23,6 +23,7 @@ from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.image_name import as_package
 from nanny_ops.protocol.rollout import PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -78,6 +79,7 @@ class Planner:
         rebooting = 0 if self._terms.reboot == "never" else self._estimates.reboot(place)
         outlook = self._forecast.of(machine)
         obstacle = self._warning(machine, reboots=reboot != "no") if policy.mode == "apply" else ""
+        images = self._images(machine, known) if policy.update_images and policy.mode == "apply" else []
         planned = PlannedTarget(
             target=machine.target,
             name=machine.name,
@@ -95,9 +97,10 @@ class Planner:
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),
             estimate_source="history" if has_history else "default",
             held_back=held,
+            suspects=self._suspects(place, packages or [], images) if policy.mode == "apply" else [],
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
             lacks=self._lacks(machine),
-            images=self._images(machine, known) if policy.update_images and policy.mode == "apply" else [],
+            images=images,
         )
         return Target(
             "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
@@ -111,6 +114,16 @@ class Planner:
             return packages, []
         held = dict(self._held_back.on(place, ((item.name, item.version) for item in packages)).keys())
         return [item for item in packages if item.name not in held], [item for item in packages if item.name in held]
+
+    def _suspects(
+        self, place: estimate.Place, packages: list[PlannedPackage], images: list[PlannedImage]
+    ) -> list[PlannedPackage]:
+        """Return the planned updates that a schedule would hold back."""
+        if not self._held_back.suspects:
+            return []
+        digests = dict.fromkeys((as_package(item.image), item.digest) for item in images if not item.why)
+        planned = [*packages, *(PlannedPackage(name=name, old_version="", version=digest) for name, digest in digests)]
+        return [item for item in planned if self._held_back.on(place, [(item.name, item.version)])]
 
     def _doubt(self, machine: Candidate, known: patch_status_store.Upkeep) -> str:
         """Return why a target may fail for a reason that is known already."""

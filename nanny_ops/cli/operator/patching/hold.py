@@ -1,28 +1,61 @@
 """``nanny-ops hold``: packages that are held back, why and until when; the API calls a hold an exception."""
 
+import shlex
 import sys
 from dataclasses import asdict
 from datetime import timedelta
+from difflib import get_close_matches
 from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support import short_id
+from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
-from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, printable, show, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import SettingsError
+from nanny_ops.errors import Conflict, SettingsError
 from nanny_ops.protocol.package_exception import PackageException
 from nanny_ops.protocol.text.clock import now, stamp
 
-app = Noun("Hold packages back.")
+
+class HoldGroup(NounGroup):
+    """The commands of ``hold``; a package in place of one gets a hint."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the command line; a word that resembles no command is taken for a package."""
+        word = args[0] if args and not ctx.resilient_parsing else "-"
+        if word in {"release", "unhold", "delete", "rm"}:
+            ctx.fail(f"To end a hold, write 'nanny-ops hold remove {printable(shlex.join(args[1:2])) or 'PACKAGE'}'.")
+        if not (word.startswith("-") or get_close_matches(word, list(self.commands), cutoff=0.75)):
+            ctx.fail(f"To hold a package, write: nanny-ops hold add {printable(shlex.quote(word))} --reason REASON")
+        return super().parse_args(ctx, args)
+
+
+def _hold_id(typed: str) -> str:
+    """Return the id of the hold of a package, or with a prefix; the hold of a user goes before a schedule's."""
+    if typed and not short_id.FULL_ID.fullmatch(typed):
+        with connect() as client:
+            active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
+        named = [hold for hold in active if typed in (hold.package, hold.label)]
+        if not named and (key := short_id.match(typed, [hold.id for hold in active if hold.version])):
+            return key
+        if named and all(hold.version for hold in named):
+            if len(named) > 1:
+                listed = ", ".join(f"{hold.id} ({hold.label})" for hold in named)
+                raise Conflict(f"Several versions of '{typed}' are held back; give one of these ids: {listed}.")
+            return named[0].id
+    return str(short_id.prefix_callback("package-exceptions")(typed))
+
+
+app = Noun("Hold packages back.", cls=HoldGroup)
 COLUMNS: dict[str, Column] = {
     "hold": "id",
-    "package": "package",
+    "package": "label",
     "where": "where",
+    "by": "held_by",
     "ends": "ends",
     "why": "reason",
     "made": Extra(("created_at", age)),
@@ -34,7 +67,7 @@ PROPOSAL_COLUMNS: dict[str, Column] = {
     "pending on": "waiting",
     "to hold it": "command",
 }
-Key = Annotated[str, id_argument("HOLD", "package-exceptions", text="The package, or the id of its hold.")]
+Key = Annotated[str, typer.Argument(metavar="HOLD", help="The package, or the id of its hold.", callback=_hold_id)]
 
 
 @app.command("add")
@@ -75,18 +108,25 @@ def add(
 @app.command("list")
 def list_exceptions(
     every: Annotated[bool, typer.Option("--all", help="Include ended holds.")] = False,
+    suspects: Annotated[
+        bool, typer.Option("--suspects", help="With --json, include what schedules hold back, as the table does.")
+    ] = False,
     as_json: AsJson = False,
     limit: Limit = 500,
 ) -> None:
-    """List held packages, newest first."""
+    """List what you and the schedules hold back."""
     with connect() as client:
-        found = client.exceptions(limit, active="" if every else "true")
-    show([_row(hold) for hold in found], COLUMNS, as_json=as_json)
+        # A program that lists the holds and removes each has never released a suspect.
+        wanted = "true" if suspects or not as_json else ""
+        found = client.exceptions(limit, active="" if every else "true", suspects=wanted)
+    show([_json_row(hold) if as_json else _row(hold) for hold in found], COLUMNS, as_json=as_json)
+    if not as_json and any(hold.active for hold in found):
+        typer.echo("'nanny-ops hold remove PACKAGE' releases one.", err=True)
 
 
 @app.command()
 def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
-    """List the versions that are suspected of a rollback."""
+    """List the versions that are suspected of a rollback, and not held yet."""
     with connect() as client:
         found = client.proposed_holds(limit)
     show([asdict(proposal) for proposal in found], PROPOSAL_COLUMNS, as_json=as_json)
@@ -102,11 +142,20 @@ def show_exception(exception: Key, as_json: AsJson = False) -> None:
 
 @app.command("remove")
 def remove(exception: Key) -> None:
-    """End a hold, also for waiting orders; running orders keep it."""
+    """Release a hold, also one of a schedule; running orders keep it."""
     with connect() as client:
         ended = client.remove_exception(exception)
-    typer.echo(f"{ended.package} is no longer held back by {ended.id}.")
+        active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
+    others = [hold for hold in active if hold.package == ended.package]
+    if ended.version:
+        following = "" if others else f" The next run installs it on {ended.applies_to}."
+        typer.echo(printable(f"{ended.label} is released.{following}"))
+    else:
+        typer.echo(f"{ended.package} is no longer held back by {ended.id}.")
     print_affected_orders(ended, "no longer leaves")
+    for hold in others:
+        still = f"{hold.label} is still held for {hold.applies_to} by {hold.held_by}"
+        typer.echo(printable(f"{still}; '{hold.release_command}' releases it."), err=True)
 
 
 def print_affected_orders(changed: PackageException, effect: str) -> None:
@@ -130,11 +179,14 @@ def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:
     return {"scope": "fleet"}
 
 
-def _row(error: PackageException) -> dict[str, Any]:
-    named = error.tag or error.agent_id or error.guest_id
-    ended = "removed" if error.removed_at else "" if error.active else "expired"
-    return {
-        **asdict(error),
-        "where": f"{error.scope} {named}".strip(),
-        "ends": ended or age(error.expires_at) or "when removed",
-    }
+def _json_row(hold: PackageException) -> dict[str, Any]:
+    named = hold.tag or hold.agent_id or hold.guest_id
+    ended = "removed" if hold.removed_at else "" if hold.active else "expired"
+    lasting = f"when {hold.ends_with}" if hold.version else "when removed"
+    return {**asdict(hold), "where": f"{hold.scope} {named}".strip(), "ends": ended or age(hold.expires_at) or lasting}
+
+
+def _row(hold: PackageException) -> dict[str, Any]:
+    """Return a hold for people; an older control plane does not name what it applies to."""
+    row = _json_row(hold)
+    return row | {"label": hold.label, "where": hold.applies_to or row["where"]}

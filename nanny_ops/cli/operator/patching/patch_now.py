@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_wait
+from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_wait, suspect_prompt
 from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, OUTSIDE_DATA_HELP
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
@@ -68,6 +68,9 @@ def now(
         found = list({target.label: target for target in named}.values())
         request = _request(found, policy, reboots=not no_reboot)
         plan = _plan(client, request, len(found))
+        if not (dry_run or yes) and (suspects := suspect_prompt.to_leave_out(plan)):
+            request = _request(found, policy | {"exclude": [*policy["exclude"], *suspects]}, reboots=not no_reboot)
+            plan = _plan(client, request, len(found))
         if not dry_run:
             _describe(plan, found[0], asks=not yes)
             if not (yes or prompt.confirm(f"Patch {plan_words.join(target.label for target in found)} now?")):

@@ -28,14 +28,12 @@ from nanny_ops.control.assistant.tool import (
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import end_of_life_store, package_set_store
-from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package import describe_reason
-from nanny_ops.control.patching.store import hold_store
-from nanny_ops.control.patching.store.hold_store import TaggedGuest
+from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.installed import InstalledPackage
-from nanny_ops.protocol.patch_order import Hold
+from nanny_ops.protocol.package_exception import PackageException
 
 _KERNEL = ("linux-image*", "proxmox-kernel*", "pve-kernel*", "kernel", "kernel-*", "linux", "linux-lts", "linux-virt")
 #: The packages of software whose name they do not all contain.
@@ -136,18 +134,28 @@ def scan_status(view: FleetView, args: Check) -> ToolResult:
 
 
 def held_packages(view: FleetView, args: Filter) -> ToolResult:
-    """List the packages that are on hold, with their reasons."""
-    active = {team: hold_store.active(view.tx, team, view.now) for team in view.person.teams}
-    held: dict[Hold, list[Target]] = defaultdict(list)
+    """List what users and schedules hold back: by whom, why, until when, and how to release it."""
+    by_target = hold_list.by_target(view.tx, view.person.teams, view.now)
+    holds: dict[str, PackageException] = {}
+    held: dict[str, list[Target]] = defaultdict(list)
     for target in args.machines(view):
-        guest = TaggedGuest(target.id, ";".join(target.tags)) if target.vmid else None
-        for item in hold.of(active[target.team_id], target.agent, guest, target.order_target) if target.agent else ():
-            held[item].append(target)
+        for item in by_target.get(target.agent.id if target.agent and not target.vmid else target.id, ()):
+            holds[item.id] = item
+            held[item.id].append(target)
     rows = [
-        {"package": item.name, "on": listed(targets), "reason": item.reason, "until": item.expires_at}
-        for item, targets in held.items()
+        {
+            "package": item.package,
+            "version": item.version,
+            "on": listed(held[key]),
+            "by": item.held_by,
+            "reason": item.reason,
+            "until": item.expires_at or "",
+            "ends_when": "" if item.expires_at else item.ends_with,
+            "release": item.release_command,
+        }
+        for key, item in holds.items()
     ]
-    names = join_first(sorted({item.name for item in held})) or "no package"
+    names = join_first(sorted({item.label for item in holds.values()})) or "no package"
     summary = f"Holds keep back {names}. Holds of a target's own package manager are not listed."
     subjects = refs(dict.fromkeys(target for targets in held.values() for target in targets))
     return ToolResult(summary=summary, rows=rows, subjects=subjects, sources=["/api/package-exceptions"])

@@ -1,5 +1,6 @@
 """Patch status of hosts and guests: pending updates, required reboots, end of support."""
 
+from dataclasses import replace
 from typing import Annotated
 
 from fastapi import Query, Response
@@ -10,6 +11,7 @@ from nanny_ops.control.fleet.api.exposition import TEXT
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.views.upkeep import Support, UpkeepRow, UpkeepState
 
@@ -35,7 +37,9 @@ async def list_upkeep(
     found, total = await control.database.read(
         lambda tx: patch_status.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
     )
-    return paging.of(found, total)
+    held = await control.database.read(lambda tx: hold_list.sentences(tx, person.teams, control.clock()))
+    rows = [replace(row, why=f"{held.get(row.guest_id or row.agent_id or '', '')} {row.why}".strip()) for row in found]
+    return paging.of(rows, total)
 
 
 @router.get("/metrics", response_class=Response, responses={200: TEXT})

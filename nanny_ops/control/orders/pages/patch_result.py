@@ -1,7 +1,8 @@
 """What the page of a patch says first: the state of its target, what followed the order, and the way back."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
+from urllib.parse import urlencode
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
@@ -30,6 +31,9 @@ class PatchResult:
     later: dict[str, str]
     #: The snapshot that the person may roll back to.
     snapshot_id: str
+    #: The number of updates that a patch without the suspects installs, and the query of the form that starts it.
+    others: int = 0
+    others_query: str = ""
 
 
 def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now: datetime) -> PatchResult:
@@ -44,7 +48,13 @@ def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now:
         tone, lines = verdict.tone, [*next_steps.headlines(tx, order, verdict), *verdict.further()]
     elif verdict and verdict.level == "success" and verdict.changed and patch.mode == "apply":
         tone, lines = _success(patch, target)
-    return PatchResult(verdict, tone, lines, later, _snapshot_id(tx, person, order, verdict, now))
+    result = PatchResult(verdict, tone, lines, later, _snapshot_id(tx, person, order, verdict, now))
+    may_patch = order.team_id in person.teams_as("operator")
+    if may_patch and verdict and verdict.breakage and (rest := next_steps.remainder(tx, order)):
+        options = [("images" if name == "update_images" else name, "true") for name in rest.options]
+        query = urlencode([*(("exclude", name) for name in rest.exclude), *options])
+        return replace(result, others=rest.updates, others_query=query)
+    return result
 
 
 def _success(patch: PatchOperation, target: Target | None) -> tuple[str, list[str]]:

@@ -10,9 +10,8 @@ from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.patching import hold_admin
-from nanny_ops.control.patching.failure import hold_proposal
-from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, ProposedHold
 
@@ -63,37 +62,42 @@ async def list_package_exceptions(
     paging: Paging,
     active: Annotated[bool | None, Query(description="true: only those that count now")] = None,
     id_prefix: IdPrefix = "",
+    suspects: Annotated[bool, Query(description="true: first the versions that schedules hold back")] = False,
 ) -> Listed[PackageException]:
     """List exceptions, newest first, including ended ones."""
     now = control.clock()
     found, total = await control.database.read(
-        lambda tx: hold_store.page(tx, person.teams, paging.limit, paging.offset, now if active else None, id_prefix)
+        lambda tx: hold_list.page(
+            tx, person.teams, paging.limit, paging.offset, now, ended=not active, suspects=suspects, prefix=id_prefix
+        )
     )
-    return paging.of([hold_admin.to_response(row, now) for row in found], total)
+    return paging.of(found, total)
 
 
 @router.get("/proposals")
 async def list_proposed_holds(person: AsPerson, control: Control, paging: Paging) -> Listed[ProposedHold]:
-    """List the versions that are suspected of a rollback within 30 days, and are still pending on that guest."""
-    found = await control.database.read(lambda tx: hold_proposal.find(tx, person.teams, control.clock()))
+    """List the versions that are suspected of a rollback within 30 days, still pending on that guest, and not held."""
+    found = await control.database.read(lambda tx: hold_list.proposals(tx, person.teams, control.clock()))
     return paging.of(found[paging.offset :][: paging.limit], len(found))
 
 
 @router.get("/{exception_id}", responses=MISSING)
 async def get_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
     """Show one exception."""
-    row = await control.database.read(lambda tx: hold_admin.visible(tx, person, exception_id))
-    return hold_admin.to_response(row, control.clock())
+    return await control.database.read(lambda tx: hold_list.get(tx, person, exception_id, control.clock()))
 
 
 @router.delete("/{exception_id}", responses=MISSING)
 async def delete_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
-    """End an exception, also for orders that have not started; running ones keep it. Needs the role operator."""
+    """End an exception, also for orders that have not started; running ones keep it. Needs the role operator.
+
+    The next run of a schedule installs a suspect that is released so; afterwards its id is not found.
+    """
     now = control.clock()
-    row = await control.database.write(lambda tx: hold_admin.remove(tx, person, exception_id, now))
-    return await _with_reach(control, row, now)
+    ended = await control.database.write(lambda tx: hold_list.release(tx, person, exception_id, now))
+    return await _with_reach(control, ended, now) if isinstance(ended, HeldPackage) else ended
 
 
 async def _with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
     """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
-    return hold_admin.to_response(row, now, await control.database.read(lambda tx: hold_admin.reach(tx, row, now)))
+    return await control.database.read(lambda tx: hold_list.of_user(tx, row, now, hold_admin.reach(tx, row, now)))

@@ -54,13 +54,15 @@ class FailureHistory:
     #: Set while it needs repair, or its state is not known.
     damage: Damage | None = None
     search: Search = field(default_factory=Search)
+    #: Suspects that a user has released, until they are installed or break it again.
+    released: list[Version] = field(default_factory=list)
     #: The history before the last patch, which is judged again after a reboot or a late result.
     before: "FailureHistory | None" = None
 
     @property
     def is_open(self) -> bool:
         """Return whether anything of a failure is left."""
-        return bool(self.has_failed or self.damage or self.search.blamed or self.search.pool)
+        return bool(self.has_failed or self.damage or self.search.blamed or self.search.pool or self.released)
 
     @property
     def is_hopeless(self) -> bool:
@@ -69,8 +71,16 @@ class FailureHistory:
 
     def is_tried_by(self, names: Collection[str]) -> bool:
         """Return whether an update of these packages may bring the failure back."""
-        suspects = {name for name, _ in (*self.search.blamed, *self.search.pool)}
+        suspects = {name for name, _ in (*self.search.blamed, *self.search.pool, *self.released)}
         return bool(names) and bool(self.in_a_row or suspects.intersection(names))
+
+    def releasing(self, versions: Collection[Version]) -> "FailureHistory":
+        """Return the history in which these suspects are tried again, also if the target was given up."""
+        found = [version for version in versions if version in (*self.search.blamed, *self.search.pool)]
+        if not found:
+            return self
+        tries = min(self.in_a_row, MAX_FAILURES)
+        return replace(self, search=self.search.without(found), released=[*self.released, *found], in_a_row=tries)
 
 
 def of(status: Upkeep | None) -> FailureHistory:
@@ -139,7 +149,15 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
         has_failed=verdict.level not in PASSED,
         before=old,
     )
-    _put(tx, status, new)
+    # A second verdict on the same patch must not undo a release.
+    _put(tx, status, new.releasing(stored.released) if stored.order_id == patch.id else new)
+
+
+def release(tx: Tx, team_id: str, version: Version) -> None:
+    """Let all targets install a suspect. If it breaks one again, it is a suspect again."""
+    for place in of_team(tx, team_id):
+        if (status := patch_status_store.find(tx, *place)) is not None:
+            _put(tx, status, of(status).releasing([version]))
 
 
 def repaired(tx: Tx, place: Place) -> None:
@@ -158,8 +176,10 @@ def _after(
         if verdict.level not in PASSED and not verdict.changed:
             return old
         installed = {(change.name, change.version) for change in changes}
-        search = old.search.after_success(installed, _pending(tx, patch))
-        return replace(old, in_a_row=0, damage=None, search=search)
+        pending = _pending(tx, patch)
+        released = [version for version in old.released if version[0] in pending]
+        search = old.search.after_success(installed, pending)
+        return replace(old, in_a_row=0, damage=None, search=search, released=released)
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + 1)
     if is_down:
         new = replace(new, damage=Damage.of(patch.id, verdict, _reports(tx, patch, looks)), in_a_row=old.in_a_row)
@@ -174,7 +194,8 @@ def _after(
         earlier = {(change.name, change.version) for change in changes_of(tx, old.order_id)}
         if earlier.intersection(ranking.likeliest):  # what is suspected now explains the earlier failure too
             search = search.in_doubt_of(earlier)
-    return replace(new, lost=lost, units=_units(reports), search=search.after_failure(ranking))
+    released = [version for version in old.released if version not in ranking.versions]
+    return replace(new, lost=lost, units=_units(reports), search=search.after_failure(ranking), released=released)
 
 
 def _units(reports: Sequence[PatchReport]) -> list[str]:

@@ -27,6 +27,8 @@ class HeldBack:
         for item in self.histories.values():
             for version in (*item.search.blamed, *item.search.pool):
                 broke.setdefault(version, []).append(item)
+        #: Each suspect, with the targets that it may have broken.
+        self.suspects = broke
         shared = {version: items for version, items in broke.items() if items[1:] or version in items[0].search.blamed}
         proven = failure_history.proven(tx, team_id, shared) if shared else set()
         self._shared = {version: items for version, items in shared.items() if version not in proven}

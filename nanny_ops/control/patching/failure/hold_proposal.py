@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
@@ -23,7 +23,8 @@ RECENT = timedelta(days=30)
 def find(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHold]:
     """Return the likeliest suspects of each rollback that are still pending on its guest, by name.
 
-    A proposal ends once the package is held where it was proposed, or the guest has installed that version after all.
+    A proposal ends once the package is held where it was proposed, the guest has installed that version after all, or
+    a user has released it.
     """
     rows = offered_store.rolled_back(tx, teams, now - RECENT)
     found: list[ProposedHold] = []
@@ -46,7 +47,8 @@ def _of_order(
         ranking = failure_history.rank(
             tx, order, [change for change in changes if (change.name, change.version) in pending]
         )
-    suspects = [version for version in ranking.first_to_hold if version in pending]
+    released = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, order))).released
+    suspects = [version for version in ranking.first_to_hold if version in pending and version not in released]
     proven = failure_history.proven(tx, order.team_id, suspects)
     for name, version in suspects:
         waiting = sum((row.name, row.version) == (name, version) for row in rows) - 1
@@ -77,10 +79,10 @@ def warnings(tx: Tx, team_id: str, terms: PatchTerms, now: datetime) -> dict[tup
     named: dict[tuple[str, str], dict[str, list[str]]] = {}
     for row in offered_store.rolled_back(tx, [team_id], now - RECENT) if proposals else ():
         chosen = (not terms.only or row.name in terms.only) and not first_match(row.name, terms.exclude)
-        if chosen and (item := proposals.get((row.name, row.version))):
+        if chosen and (row.security or not terms.security_only) and (item := proposals.get((row.name, row.version))):
             of_target = named.setdefault((row.agent_id, row.target), {})
             of_target.setdefault(item.rolled_back_on, []).append(f"{row.name} {row.version}")
-    advice = "'nanny-ops hold proposals' shows how to hold that back."
+    advice = "Exclude or hold that to leave it out."
     return {
         key: [
             f"It would get what was rolled back on {where}: {join_names(names)}. {advice}"

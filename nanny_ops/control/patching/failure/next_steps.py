@@ -1,6 +1,7 @@
 """What follows a patch that has broken its target, as sentences for the report, messages and the console."""
 
 import shlex
+from dataclasses import dataclass
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
@@ -16,6 +17,15 @@ from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
 
 _FLAGS = {"security_only": "--security-only", "rehearse": "--rehearse", "update_images": "--images"}
+
+
+@dataclass(frozen=True)
+class Remainder:
+    """The patch that installs the other ``updates`` of a failed one; ``options`` are those that it had on."""
+
+    updates: int
+    exclude: list[str]
+    options: list[str]
 
 
 def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
@@ -45,6 +55,15 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     return found
 
 
+def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
+    """Return the patch without the suspects of a failed one; None if there is none, or a later patch has followed."""
+    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    if own.order_id != patch.id or not own.has_failed:
+        return None
+    ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
+    return _remainder(patch, own, len(set(ranking.versions) - set(own.search.held)))
+
+
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work that holds its suspects back by itself in later runs."""
     parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
@@ -63,14 +82,20 @@ def _of_schedule(own: FailureHistory, others: int) -> str:
     return f"Next: the next run holds back {held_versions.describe(own.search.held)}{rest}."
 
 
-def _by_hand(patch: StoredOrder, own: FailureHistory, others: int) -> list[str]:
+def _remainder(patch: StoredOrder, own: FailureHistory, others: int) -> Remainder | None:
     held = own.search.held
     # The command that is advised cannot select packages, and must not install more than the failed one would have.
     is_selective = any(patch.request.get(name) for name in ("only", "cves", "script_id"))
     if own.damage or is_selective or not (others and patch.vmid and 0 < len(held) <= MAX_NAMED):
-        return ["Next: nothing more is done to it until you act."] if own.damage else []
+        return None
     names = dict.fromkeys([*(patch.request.get("exclude") or ()), *(bare_name(name) for name, _ in held)])
-    skipped = (word for name in names for word in ("--exclude", name))
-    flags = [flag for name, flag in _FLAGS.items() if patch.request.get(name)]
+    return Remainder(others, list(names), [name for name in _FLAGS if patch.request.get(name)])
+
+
+def _by_hand(patch: StoredOrder, own: FailureHistory, others: int) -> list[str]:
+    if (rest := _remainder(patch, own, others)) is None:
+        return ["Next: nothing more is done to it until you act."] if own.damage else []
+    skipped = (word for name in rest.exclude for word in ("--exclude", name))
+    flags = [_FLAGS[name] for name in rest.options]
     command = shlex.join(["nanny-ops", "patch", str(patch.vmid), *skipped, *flags])
     return [f"Next: '{command}' installs the {counted(others, 'other update')}."]

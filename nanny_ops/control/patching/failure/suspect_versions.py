@@ -87,6 +87,23 @@ class Search:
         """Return whether all of the pool stays held back, since further tries would cost too many rollbacks."""
         return bool(self.pool) and self.failures >= MAX_FAILURES
 
+    def keeps(self, version: Version) -> bool:
+        """Return whether no later run tries a version again by itself."""
+        if version in self.blamed:
+            return version not in self.doubted
+        return version in self.pool and self.has_given_up
+
+    def without(self, versions: Collection[Version]) -> Self:
+        """Return the search after a user has released versions; the rest of the pool may then all be innocent."""
+        blamed, doubted, pool, withheld = (
+            [item for item in some if item not in versions]
+            for some in (self.blamed, self.doubted, self.pool, self.pool[: self.withheld])
+        )
+        if not pool:
+            return type(self)(blamed=blamed, doubted=doubted)
+        has_cause = self.has_cause and pool == self.pool
+        return replace(self, blamed=blamed, doubted=doubted, pool=pool, withheld=len(withheld), has_cause=has_cause)
+
     def within(self, changes: Sequence[PackageChange]) -> Sequence[PackageChange]:
         """Return the changes of a failed patch that were in the pool, or all if none was."""
         names = {name for name, _ in self.pool}

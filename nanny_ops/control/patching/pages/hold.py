@@ -5,15 +5,13 @@ from typing import Annotated
 
 from fastapi import Form, Response
 
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.api import hold as hold_api
-from nanny_ops.control.patching.failure import hold_proposal
+from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.package_exception import PROPOSED_DAYS, PackageException
 
@@ -27,29 +25,14 @@ SCOPES = {field: scope for scope, field in hold_admin.OBJECTS.items() if field}
 async def list_holds(visit: AsVisit, paging: Paging, ended: bool = False) -> Response:
     """List the holds in force, or all."""
     teams = visit.person.teams
-    listed = await hold_api.list_package_exceptions(visit.person, visit.control, paging, active=not ended)
-
-    def read(tx: Tx) -> dict[str, tuple[str, str, bool]]:
-        """Return for each hold what it is for, the address of that, and whether the person may change it."""
-        found = {}
-        for hold in listed.items:
-            label, url = f"the tag {hold.tag}" if hold.tag else "the whole team", ""
-            if hold.guest_id:
-                guest = proxmox_store.guest(tx, hold.guest_id, teams)
-                label, url = (guest.name, f"/console/guests/{guest.id}") if guest else ("a deleted guest", "")
-            elif hold.agent_id:
-                agent = agent_store.get(tx, hold.agent_id, teams)
-                label, url = (agent.hostname, f"/console/agents/{agent.id}") if agent else ("a deleted host", "")
-            team_id = hold_admin.visible(tx, visit.person, hold.id).team_id
-            found[hold.id] = label, url, hold.active and team_id in visit.person.teams_as("operator")
-        return found
-
+    listed = await hold_api.list_package_exceptions(
+        visit.person, visit.control, paging, active=not ended, suspects=True
+    )
     return visit.render(
         "hold_list.html",
         listed=listed,
         ended=ended,
-        objects=await visit.control.database.read(read),
-        proposals=await visit.control.database.read(lambda tx: hold_proposal.find(tx, teams, visit.now)),
+        proposals=await visit.control.database.read(lambda tx: hold_list.proposals(tx, teams, visit.now)),
         proposed_end=(visit.now + timedelta(days=PROPOSED_DAYS)).date().isoformat(),
     )
 
@@ -104,4 +87,5 @@ async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
 
 def _notice(held: PackageException, state: str) -> str:
     running = "Orders that already run are not affected." if held.unreached else ""
-    return " ".join(filter(None, (f"{held.package} is {state}.", running, held.hint)))
+    following = "The next run installs it." if held.version else ""
+    return " ".join(filter(None, (f"{held.label} is {state}.", following, running, held.hint)))

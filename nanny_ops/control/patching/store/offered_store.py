@@ -25,6 +25,7 @@ class RolledBack(NamedTuple):
     order_id: str
     agent_id: str
     target: str
+    security: bool | None
 
 
 def remember(tx: Tx, team_id: str, versions: Collection[Version], now: datetime) -> None:
@@ -65,7 +66,7 @@ def rolled_back(tx: Tx, teams: Collection[str], since: datetime) -> list[RolledB
         return []
     same = (packages.c.team_id == offered.c.team_id) & (packages.c.name == offered.c.name)
     waits = (packages.c.candidate == offered.c.version) & (packages.c.installed != packages.c.candidate)
-    query = recent.add_columns(packages.c.agent_id, packages.c.target).join(packages, same & waits)
+    query = recent.add_columns(*packages.c["agent_id", "target", "security"]).join(packages, same & waits)
     return [RolledBack(*row) for row in tx.connection.execute(query.order_by(offered.c.name, offered.c.version))]
 
 

@@ -11,6 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.db.tables.notification import announced_fixes
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.fleet.store.patch_status_store import target_key
 
 #: Reasons for which a package manager leaves a package in every run, whatever the order says.
 LEFT_BY_MANAGER = frozenset({"held", "pinned", "phased", "kept_back"})
@@ -39,6 +40,20 @@ def pending_of(tx: Tx, agent_id: str, target: str) -> list[Package]:
     condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
     query = select(packages).where(condition & (packages.c.installed != packages.c.candidate))
     return [Package(**row._mapping) for row in tx.connection.execute(query.order_by(packages.c.name))]
+
+
+def pending_named(tx: Tx, team_id: str, wanted: Collection[str]) -> dict[tuple[str, str], list[Package]]:
+    """Return the pending updates of some packages in a team, by scope and target as in ``Upkeep``."""
+    scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
+    query = select(scope, packages).join_from(packages, agents, agents.c.id == packages.c.agent_id)
+    query = query.where(packages.c.team_id == team_id, agents.c.status != "revoked")
+    query = query.where(packages.c.installed != packages.c.candidate)
+    found: dict[tuple[str, str], list[Package]] = {}
+    for chunk in _chunks(sorted(wanted)):
+        for row in tx.connection.execute(query.where(packages.c.name.in_(chunk))):
+            package = Package(**{column.name: row._mapping[column] for column in packages.c})
+            found.setdefault((row[0], target_key(package.agent_id, package.target)), []).append(package)
+    return found
 
 
 def names(tx: Tx, team_id: str) -> list[str]:

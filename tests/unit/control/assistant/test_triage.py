@@ -48,6 +48,15 @@ what's the mac address of web1 | inventory_search | web1
 are any disks nearly full? | storage_pools guest_metrics | -
 which guests have never been scanned? | scan_status | backup legacy
 which containers were scanned? | scan_status | web1 web2 wiki
+why was db1 rolled back? | rollback_cause | -
+what caused the rollback of web1 | rollback_cause | -
+which guests were rolled back last night? | rollback_cause | -
+which update broke db1? | rollback_cause | -
+is web1 ready for Debian 13? | release_readiness | web1
+why is wiki not ready for trixie | release_readiness | wiki
+what blocks the upgrade of web2? | release_readiness | web2
+can I upgrade web1 to debian 13? | release_readiness | web1
+is pve1 ready for the next release? | release_readiness | pve1
 are any packages held back? | held_packages | -
 is anything waiting for my approval? | schedule_overview | -
 which guests have neither a backup nor a snapshot? | backup_coverage snapshot_age_audit | web2 wiki

@@ -1,0 +1,185 @@
+"""What is held back: the holds of users and the suspects of schedules, as one list."""
+
+import shlex
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.patching import hold, hold_admin
+from nanny_ops.control.patching.failure import failure_history, hold_proposal
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.store import hold_store, package_store
+from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
+from nanny_ops.control.schedules import held_suspects
+from nanny_ops.control.schedules.held_suspects import HeldSuspect
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.package_exception import PackageException, ProposedHold
+from nanny_ops.protocol.patch_order import HoldScope
+from nanny_ops.protocol.text.clock import stamp
+
+
+def page(
+    tx: Tx, teams: Collection[str], limit: int, offset: int, now: datetime, *, ended: bool, suspects: bool, prefix: str
+) -> tuple[list[PackageException], int]:
+    """Return a page and the total: first the ``suspects`` of schedules, then the holds of users, newest first."""
+    first = [_of_suspect(item) for item in held_suspects.of_teams(tx, teams)] if suspects else []
+    first = [item for item in first if item.id.startswith((prefix.lower(), f"exception-{prefix.lower()}"))]
+    shown = first[offset : offset + limit]
+    rows, total = hold_store.page(
+        tx, teams, limit - len(shown), max(0, offset - len(first)), None if ended else now, prefix
+    )
+    return [*shown, *(of_user(tx, row, now) for row in rows)], len(first) + total
+
+
+def get(tx: Tx, person: Person, key: str, now: datetime) -> PackageException:
+    """Return a hold of either kind. Raises NotFound."""
+    if suspect := _suspect(tx, person, key):
+        return _of_suspect(suspect)
+    return of_user(tx, hold_admin.visible(tx, person, key), now)
+
+
+def release(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage | PackageException:
+    """End a hold of either kind; return the row of a user's, or the suspect. Raises NotFound, Forbidden."""
+    suspect = _suspect(tx, person, key)
+    if suspect is None:
+        return hold_admin.remove(tx, person, key, now)
+    person.require(suspect.team_id, "operator", "patch")
+    failure_history.release(tx, suspect.team_id, (suspect.package, suspect.version))
+    held = _of_suspect(suspect)
+    detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
+    audit.note(tx, "exception.remove", key, now, suspect.team_id, **detail)
+    return replace(held, active=False, removed_at=stamp(now), release_command="")
+
+
+def by_target(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[PackageException]]:
+    """Return the holds in force by the id of each guest, and of each host's agent, to which they apply."""
+    return {key: held for team_id in teams for key, (_, held) in _by_target(tx, team_id, now).items()}
+
+
+def of_target(tx: Tx, team_id: str, key: str, rows: Sequence[HeldPackage], now: datetime) -> list[PackageException]:
+    """Return the suspects that are held back on a guest or host, followed by these holds of users."""
+    suspects = [item for item in held_suspects.of_teams(tx, [team_id]) if key in map(_key, item.targets.values())]
+    return [*map(_of_suspect, suspects), *(of_user(tx, row, now) for row in rows)]
+
+
+def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
+    """Return which pending updates are held back and by whom, by the id of a guest or of a host's agent."""
+    found: dict[str, str] = {}
+    for team_id in teams:
+        if not (targets := _by_target(tx, team_id, now)):
+            continue
+        patterns = {item.package for _, held in targets.values() for item in held}
+        names = [name for name in package_store.names(tx, team_id) if first_match(name, patterns)]
+        pending = package_store.pending_named(tx, team_id, names)
+        for key, (target, held) in targets.items():
+            waiting = [row.name for row in pending.get(target.place, ())]
+            felt = [one for one in held if one.version or any(first_match(name, [one.package]) for name in waiting)]
+            if felt:
+                found[key] = f"Held back: {join_names([f'{one.label} by {one.held_by}' for one in felt])}."
+    return found
+
+
+def proposals(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHold]:
+    """Return the proposed holds, without those that schedules keep already on every target that they are for."""
+    found = hold_proposal.find(tx, teams, now)
+    held = {(one.team_id, one.package, one.version): one for one in held_suspects.of_teams(tx, teams if found else ())}
+
+    def is_held(proposal: ProposedHold) -> bool:
+        suspect = held.get((proposal.team_id, proposal.package, proposal.version))
+        if suspect is None:
+            return False
+        if proposal.guest_id:
+            return proposal.guest_id in map(_key, suspect.targets.values())
+        return len(suspect.targets) > proposal.waiting
+
+    return [proposal for proposal in found if not is_held(proposal)]
+
+
+def of_user(tx: Tx, row: HeldPackage, now: datetime, reached: hold_admin.Reach | None = None) -> PackageException:
+    """Return the hold of a user with the names of that user and of what it is for."""
+    shown = hold_admin.to_response(row, now, reached)
+    user = tx.found(("holder", row.created_by), lambda: user_store.get(tx, row.created_by))
+    return replace(
+        shown,
+        team_id=row.team_id,
+        held_by=user.email if user else "a deleted user",
+        applies_to=_applies_to(tx, row),
+        release_command=_command(row.id) if shown.active else "",
+    )
+
+
+def _applies_to(tx: Tx, row: HeldPackage) -> str:
+    if row.scope == "guest":
+        guest = proxmox_store.guest(tx, row.object, [row.team_id])
+        return guest.name if guest else "a deleted guest"
+    if row.scope == "host":
+        agent = agent_store.get(tx, row.object, [row.team_id])
+        return agent.hostname if agent else "a deleted host"
+    return f"the tag {row.object}" if row.scope == "group" else "the whole team"
+
+
+def _of_suspect(suspect: HeldSuspect) -> PackageException:
+    targets = list(suspect.targets.values())
+    scope: HoldScope = "fleet"
+    if len(targets) == 1:
+        scope = "guest" if targets[0].guest else "host"
+    return PackageException(
+        id=suspect.id,
+        package=suspect.package,
+        reason=f"It is suspected of having broken {join_names([item.name for item in suspect.broken])}.",
+        scope=scope,
+        tag="",
+        agent_id=_key(targets[0]) if scope == "host" else "",
+        guest_id=_key(targets[0]) if scope == "guest" else "",
+        created_by="",
+        created_at=stamp(min(item.broken_at for item in suspect.broken)),
+        expires_at=None,
+        removed_at=None,
+        active=True,
+        team_id=suspect.team_id,
+        version=suspect.version,
+        held_by=f"schedule {join_names(sorted(suspect.schedules))}",
+        applies_to=join_names(sorted(target.name for target in targets)),
+        on_trial=not any(item.search.keeps((suspect.package, suspect.version)) for item in suspect.broken),
+        release_command=_command(suspect.id),
+    )
+
+
+def _by_target(tx: Tx, team_id: str, now: datetime) -> dict[str, tuple[Candidate, list[PackageException]]]:
+    found: dict[str, tuple[Candidate, list[PackageException]]] = {}
+    for suspect in held_suspects.of_teams(tx, [team_id]):
+        shown = _of_suspect(suspect)
+        for target in suspect.targets.values():
+            found.setdefault(_key(target), (target, []))[1].append(shown)
+    rows = [(row, of_user(tx, row, now)) for row in hold_store.active(tx, team_id, now)]
+    for target in selection.all_candidates(tx, team_id) if rows else ():
+        if target.agent is not None:
+            guest = TaggedGuest(target.guest.id, target.guest.tags) if target.guest else None
+            objects = hold.objects_of(target.agent, guest, target.target)
+            if own := [shown for row, shown in rows if row.object in objects[row.scope]]:
+                found.setdefault(_key(target), (target, []))[1].extend(own)
+    return found
+
+
+def _suspect(tx: Tx, person: Person, key: str) -> HeldSuspect | None:
+    if hold_store.get(tx, key, person.teams):
+        return None
+    return next((item for item in held_suspects.of_teams(tx, person.teams) if item.id == key), None)
+
+
+def _key(target: Candidate) -> str:
+    if target.guest is not None:
+        return target.guest.id
+    return target.agent.id if target.agent else ""
+
+
+def _command(key: str) -> str:
+    return shlex.join(["nanny-ops", "hold", "remove", key])

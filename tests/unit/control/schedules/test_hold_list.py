@@ -1,0 +1,244 @@
+"""The holds of users and of schedules are one list in the API, the CLI, the console and the assistant."""
+
+import html
+import json
+import re
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any
+
+import httpx
+import pytest
+from fastapi.testclient import TestClient
+from sqlalchemy import delete
+from typer.testing import CliRunner, Result
+
+from nanny_ops.cli.operator.patching import hold, patch, patch_now, suspect_prompt
+from nanny_ops.cli.operator.support import short_id
+from nanny_ops.client import Client
+from nanny_ops.control.accounts.store import audit_store
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Search
+from nanny_ops.control.schedules import forecast as schedule_forecast
+from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
+from tests.fakes.simulated_fleet import TEAM
+from tests.support.operator_client import EMAIL, sign_in_as, submit
+
+HOLDS = "/api/package-exceptions"
+LIBS = ["libssl", "libxml"]
+Cli = Callable[..., Result]
+
+
+@pytest.fixture
+def sim(fleet: TestClient, now: datetime) -> PackagedFleet:
+    """Version 2 of the package cart breaks the guest shop."""
+    control = fleet.app.state.control
+    control.database.write_now(lambda tx: tx.connection.execute(delete(guests)))
+    made = PackagedFleet(control.database, now, {"shop": [*LIBS, "cart"], "wiki": LIBS})
+    made.publish(*LIBS)
+    made.publish("cart", breaks=("shop",))
+    return made
+
+
+@pytest.fixture
+def held(sim: PackagedFleet) -> PackagedFleet:
+    """The schedule has rolled shop back, and holds cart."""
+    sim.schedule()
+    sim.check()
+    sim.run(6 * 3600)
+    assert len(sim.guests["shop"].rollbacks) == 1
+    return sim
+
+
+@pytest.fixture
+def cli(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> Cli:
+    def answer(request: httpx.Request) -> httpx.Response:
+        headers = {**request.headers, "authorization": fleet.headers["Authorization"]}
+        found = fleet.request(request.method, request.url.raw_path.decode(), content=request.read(), headers=headers)
+        return httpx.Response(found.status_code, headers=dict(found.headers), content=found.content)
+
+    transport = httpx.MockTransport(answer)
+    for module in (hold, short_id, patch_now):
+        monkeypatch.setattr(module, "connect", lambda: Client("http://127.0.0.1", transport=transport))
+    apps = {"hold": hold.app, "patch": patch.app}
+    return lambda noun, *words, typed="": CliRunner(env={"COLUMNS": "200"}).invoke(apps[noun], words, input=typed)
+
+
+def suspects(fleet: TestClient) -> list[dict[str, Any]]:
+    return [item for item in fleet.get(f"{HOLDS}?suspects=true").json()["items"] if item["version"]]
+
+
+def page_of(fleet: TestClient, name: str) -> str:
+    return "/console/guests/" + fleet.get(f"/api/proxmox/guests?name={name}").json()["items"][0]["id"]
+
+
+def words_of(page: Any) -> str:
+    return " ".join(html.unescape(re.sub("<[^>]+>", "", page.text)).split())
+
+
+def next_night(sim: PackagedFleet) -> None:
+    sim.run(7 * 86_400)
+
+
+def test_every_view_names_the_version_that_a_schedule_holds(
+    held: PackagedFleet, fleet: TestClient, console: TestClient, cli: Cli
+) -> None:
+    fleet.post(HOLDS, json={"package": "libxml", "reason": "Vendor."}).raise_for_status()
+    for page in ("/console/holds", page_of(fleet, "shop")):
+        text = words_of(console.get(page))
+        assert "cart 2 It is suspected of having broken shop. For shop, by schedule web, until there is a newer" in text
+        assert f"libxml Vendor. For the whole team, by {EMAIL}, until it is released" in text
+        assert "Proposed holds" not in text
+    assert "cart" not in words_of(console.get(page_of(fleet, "wiki")))
+    assert re.search(r"cart 2 +shop +schedule web +when there is a newer version", cli("hold", "list").stdout)
+    why = {row["name"]: row["why"] for row in fleet.get("/api/upkeep").json()["items"]}
+    assert why["shop"].startswith(f"Held back: cart 2 by schedule web, libxml by {EMAIL}.")
+    assert why["wiki"] == ""
+    assert fleet.get(f"{HOLDS}/proposals").json()["total"] == 0
+    rows = fleet.post("/api/tools/held_packages", json={"targets": ["shop"]}).json()["rows"]
+    assert [(row["package"], row["by"]) for row in rows] == [("cart", "schedule web"), ("libxml", EMAIL)]
+    assert rows[0]["release"] == f"nanny-ops hold remove {suspects(fleet)[0]['id']}"
+
+
+def test_a_program_that_lists_holds_and_removes_each_releases_no_suspect(
+    held: PackagedFleet, fleet: TestClient, cli: Cli
+) -> None:
+    fleet.post(HOLDS, json={"package": "cart", "reason": "Mine."}).raise_for_status()
+    assert [item["reason"] for item in fleet.get(HOLDS).json()["items"]] == ["Mine."]
+    assert "suspected" not in cli("hold", "list", "--json").stdout
+    assert "suspected" in cli("hold", "list", "--json", "--suspects").stdout
+    pages = [fleet.get(f"{HOLDS}?suspects=true&limit=1&offset={offset}").json() for offset in range(3)]
+    assert [([item["version"] for item in page["items"]], page["total"]) for page in pages] == [
+        (["2"], 2),
+        ([""], 2),
+        ([], 2),
+    ]
+    assert "cart 2 is still held for shop by schedule web" in cli("hold", "remove", "cart").stderr
+    assert len(suspects(fleet)) == 1
+
+
+def test_the_next_run_installs_a_released_version(held: PackagedFleet, fleet: TestClient, cli: Cli) -> None:
+    next_night(held)
+    assert held.pending() == {"shop": ["cart"]}
+    held.guests["shop"].broken_by.clear()
+    assert cli("hold", "remove", "cart").stdout == "cart 2 is released. The next run installs it on shop.\n"
+    assert (suspects(fleet), fleet.get(f"{HOLDS}/proposals").json()["total"]) == ([], 0)
+    next_night(held)
+    assert (held.pending(), held.guests["shop"].restarts[-1]) == ({}, [SERVICE])
+    assert held.database.read_now(lambda tx: failure_history.of_team(tx, TEAM)) == {}
+
+
+def test_a_release_is_audited_and_ends_with_the_next_failure(
+    held: PackagedFleet, fleet: TestClient, console: TestClient
+) -> None:
+    (suspect,) = suspects(fleet)
+    action = f"/console/holds/{suspect['id']}/remove"
+    viewer = sign_in_as(fleet, "viewer")
+    assert action not in viewer.get("/console/holds").text
+    assert submit(viewer, "/console/holds", action).status_code == 403
+    assert submit(sign_in_as(fleet, "operator", "other"), "/console/holds", action).status_code == 404
+    assert action in console.get(page_of(fleet, "shop")).text
+    assert "cart 2 is released. The next run installs it." in submit(console, "/console/holds", action).text
+    entries = held.database.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None), 100, 0)[0])
+    (entry,) = [one for one in entries if one.object == suspect["id"] and one.action == "exception.remove"]
+    assert json.loads(entry.detail)["version"] == "2"
+    next_night(held)
+    next_night(held)
+    assert len(held.guests["shop"].rollbacks) == 2
+
+
+def test_a_second_verdict_on_the_failed_patch_keeps_the_release(held: PackagedFleet, fleet: TestClient) -> None:
+    fleet.delete(f"{HOLDS}/{suspects(fleet)[0]['id']}").raise_for_status()
+
+    def judge_again(tx: Any) -> None:
+        order = order_store.find(tx, failure_history.of(patch_status_store.find(tx, "c", "lxc:100")).order_id)
+        failure_history.record(tx, order, patch_verdict.read(order.verdict))
+
+    held.database.write_now(judge_again)
+    assert suspects(fleet) == []
+
+
+def test_a_release_gives_a_guest_that_was_given_up_one_more_try() -> None:
+    pool = [("a", "1"), ("b", "1"), ("c", "1")]
+    before = FailureHistory(in_a_row=MAX_FAILURES + 1, search=Search(pool=pool, withheld=2, failures=1))
+    after = before.releasing([("a", "1")])
+    assert (before.is_hopeless, after.is_hopeless) == (True, False)
+    assert (after.search.held, after.search.has_cause) == ([("b", "1")], False)
+    assert before.releasing([("other", "1")]) == before
+
+
+def test_without_a_schedule_nothing_is_held_and_a_hold_is_proposed(
+    sim: PackagedFleet, fleet: TestClient, console: TestClient
+) -> None:
+    sim.check()
+    form = page_of(fleet, "shop") + "/patch"
+    waiting = submit(console, form, form)
+    sim.run(900)
+    assert (suspects(fleet), fleet.get(f"{HOLDS}/proposals").json()["total"]) == ([], 1)
+    (link,) = re.findall(r'href="([^"]+)">\s*Install the 2 other updates', console.get(str(waiting.url)).text)
+    for path in (html.unescape(link), form):
+        shown = console.get(path)
+        assert 'name="exclude" value="cart" checked' in shown.text
+        assert "It would get what was rolled back" not in shown.text
+    submit(console, form, form, exclude="cart")
+    sim.run(1800)
+    assert sim.pending()["shop"] == ["cart"]
+    assert "other updates" not in console.get(str(waiting.url)).text
+
+
+@pytest.mark.parametrize(
+    ("is_attended", "options", "typed", "rollbacks"),
+    [(True, [], "\ny\n", 1), (True, [], "n\ny\n", 2), (True, ["--yes"], "", 2), (False, [], "y\n", 2)],
+)
+def test_only_a_person_at_a_terminal_is_asked_to_leave_the_suspect_out(
+    held: PackagedFleet,
+    cli: Cli,
+    monkeypatch: pytest.MonkeyPatch,
+    is_attended: bool,
+    options: list[str],
+    typed: str,
+    rollbacks: int,
+) -> None:
+    monkeypatch.setattr(suspect_prompt, "is_attended", lambda: is_attended)
+    done = cli("patch", "shop", "--no-wait", *options, typed=typed)
+    assert done.exit_code == 0, (done.output, done.exception)
+    assert ("cart 2 is suspected of a failed patch. Leave it out?" in done.output) == (is_attended and not options)
+    held.run(1800)
+    assert len(held.guests["shop"].rollbacks) == rollbacks
+
+
+@pytest.mark.parametrize("after_failure", ["wait", "continue"])
+def test_a_schedule_of_security_fixes_says_nothing_of_another_suspect(
+    sim: PackagedFleet, fleet: TestClient, console: TestClient, after_failure: str
+) -> None:
+    sim.check()
+    form = page_of(fleet, "shop") + "/patch"
+    submit(console, form, form)
+    sim.run(900)
+    sim.schedule(policy={"security_only": True}, after_failure=after_failure)
+    shown = sim.show()
+    warnings = sim.database.read_now(lambda tx: schedule_forecast.of_schedule(tx, shown, sim.now))
+    assert ("cart" in " ".join(warnings), suspects(fleet)) == (False, [])
+
+
+def test_the_cause_of_a_rollback_is_the_stored_one(held: PackagedFleet, fleet: TestClient) -> None:
+    def cause(name: str) -> str:
+        return fleet.post("/api/tools/rollback_cause", json={"targets": [name]}).json()["summary"]
+
+    assert f"{SERVICE} has failed" in cause("shop")
+    assert "Suspect: cart 2" in cause("shop")
+    assert cause("wiki") == "No stored patch of wiki was rolled back."
+
+
+@pytest.mark.parametrize(
+    ("words", "hint"),
+    [(["nginx"], "nanny-ops hold add nginx --reason"), (["release", "x"], "hold remove x"), (["lst"], "'list'")],
+)
+def test_a_word_that_is_no_command_gets_a_hint(cli: Cli, words: list[str], hint: str) -> None:
+    done = cli("hold", *words)
+    assert (done.exit_code, hint in done.output) == (2, True), done.output
