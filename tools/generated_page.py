@@ -1,7 +1,7 @@
 """What the generated pages of docs/ share: ``./run docs`` writes them, ``./run lint`` compares them."""
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from tools import ROOT
@@ -23,3 +23,10 @@ def main(pages: dict[Path, Callable[[], str]], arguments: Sequence[str]) -> int:
 def cell(text: str) -> str:
     """Return a text for a cell of a table: on one line, with code as Markdown marks it."""
     return " ".join(text.split()).replace("``", "`").replace("|", "\\|")
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a table in Markdown."""
+    lines = [f"| {' | '.join(map(cell, row))} |\n" for row in (head, *rows)]
+    lines.insert(1, "|---" * len(head) + "|\n")
+    return "".join(lines)

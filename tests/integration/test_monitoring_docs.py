@@ -94,7 +94,7 @@ def until(look: Callable[[], Any]) -> Any:
 
 @pytest.mark.parametrize(("section", "jobs"), [("Nodes, guests and updates", 2), ("Schedules and rollouts", 1)])
 def test_prometheus_scrapes_each_job_over_tls(section: str, jobs: int, folder: Path, plane: httpx.Client) -> None:
-    file = folder / "prometheus" / f"{section}.yml"
+    file = folder / "prometheus" / f"{jobs}.yml"
     shutil.copy(ROOT / "packaging/monitoring/alerts.yml", file.parent)
     # The first scrape comes at a random time within the interval, which also limits its duration.
     often = re.sub(r" *scrape_interval: .*\n", "", documented(section, folder, plane))
@@ -105,7 +105,7 @@ def test_prometheus_scrapes_each_job_over_tls(section: str, jobs: int, folder: P
         has_answer = (item["health"] != "unknown" and "deadline" not in item["lastError"] for item in targets)
         return targets if all(has_answer) else []
 
-    with running("prometheus", file, f"--storage.tsdb.path={folder / section}") as prometheus:
+    with running("prometheus", file, f"--storage.tsdb.path={folder / str(jobs)}") as prometheus:
         found = [(item["scrapeUrl"].partition(":")[0], item["health"], item["lastError"]) for item in until(scraped)]
     assert found == [("https", "up", "")] * jobs
 

@@ -80,10 +80,3 @@ def test_a_lost_agent_or_control_plane_is_an_unknown_end() -> None:
     with pytest.raises(typer.Exit) as ended:
         patch_wait.Waiter(Mock(wait=Mock(side_effect=Unreachable("Gone."))), True, False).for_order("patch-1", "web1")
     assert ended.value.exit_code == 17
-
-
-def test_the_documented_codes_are_the_real_ones() -> None:
-    rows = re.findall(
-        r"^\| (\d+) \|(.*)", PAGE.partition("## Exit codes of a patch")[2].partition("\n## ")[0], re.MULTILINE
-    )
-    assert {name: int(code) for code, text in rows for name in re.findall(r"`(\w+)`", text)} == patch_wait.CODES

@@ -5,7 +5,6 @@ import pytest
 
 from nanny_ops.control.assistant import registry
 from nanny_ops.errors import NotFound
-from tests.support.tree import ROOT
 from tests.unit.control.assistant.site import Site
 
 REQUIRED = {"packages": ["openssl"], "setting": "lock", "text": "disk", "issue": "It is slow."}
@@ -25,8 +24,3 @@ def test_another_team_learns_nothing(known: Site, name: str) -> None:
 def test_rows_are_limited_and_counted(known: Site) -> None:
     found = known.call("inventory_search", limit=2)
     assert (len(found.rows), found.total, len(found.subjects)) == (2, 9, 9)
-
-
-def test_the_reference_lists_each_tool_with_its_purpose() -> None:
-    page = (ROOT / "docs/reference/assistant.md").read_text()
-    assert [tool.name for tool in registry.describe() if f"| `{tool.name}` | {tool.purpose} |" not in page] == []

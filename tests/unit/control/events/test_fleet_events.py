@@ -1,6 +1,5 @@
 """What becomes an event, once, and what does not."""
 
-import re
 from datetime import datetime
 from typing import Any
 
@@ -9,7 +8,6 @@ import pytest
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
-from tests.support.tree import ROOT
 from tests.unit.control.fleet.site import Site
 
 
@@ -115,9 +113,3 @@ def test_an_incomplete_list_of_nodes_loses_none(site: Site) -> None:
 
 def test_every_kind_is_described() -> None:
     assert all(text and "." in kind for kind, text in fleet_events.KINDS.items())
-
-
-def test_every_kind_is_in_the_documentation() -> None:
-    section = (ROOT / "docs/reference/events.md").read_text().partition("| events | details |")[2].partition("\n\n")[0]
-    first_cells = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
-    assert sorted(re.findall(r"`([\w.]+)`", " ".join(first_cells))) == sorted(fleet_events.KINDS)

@@ -15,7 +15,6 @@ from nanny_ops.cli.operator.fleet import snapshot
 from nanny_ops.cli.operator.patching import release_upgrade
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.readiness import CHECKS
 from nanny_ops.protocol.watch import END
 from tests.support.tree import ROOT
 from tests.unit.control.release_upgrades.site import BLOCKED, answer_check, finish
@@ -55,19 +54,6 @@ def typed(fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch) -> 
         return CliRunner().invoke(APPS[noun].app, words, catch_exceptions=False)
 
     return run
-
-
-def test_the_page_lists_every_check() -> None:
-    assert (
-        dict(
-            re.findall(
-                r"^\| `([a-z0-9-]+)` \| (.*) \|$",
-                (ROOT / "docs/reference/releases.md").read_text().partition("## The steps")[0],
-                re.MULTILINE,
-            )
-        )
-        == CHECKS
-    )
 
 
 def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
