@@ -3,8 +3,10 @@
 #
 #   ansible-playbook playbooks/site.yml --inventory site-inventory.yml \
 #     --extra-vars control_plane_wheelhouse=dist/nanny-ops-0.4.0.tar \
-#     --extra-vars agent_package=dist/nanny-agent_0.4.0_amd64.deb
+#     --extra-vars agent_package=dist/nanny-agent_0.4.0_amd64.deb \
+#     --extra-vars '{"agent_policy": {"own_scripts": []}}'
 #
+# That policy allows patches, with only the scripts that came with the agent.
 # The inventory has one host in the group control_plane, and those that get an agent in the group nodes. Those of them
 # that are in the group proxmox, too, get access to their cluster by nanny.ops.proxmox_access.
 - name: Control plane

@@ -17,6 +17,6 @@ provisioner:
         version_after: 9.0.1
         agent_versions: ["{{ version_before }}", "{{ version_after }}"]
         agent_package: "{{ agent_debs[version_before] }}"
-        agent_policy: {modes: [dry-run, apply], targets: [host, 101], dry_runs_anytime: true}
+        agent_policy: {modes: [dry-run, apply], targets: [host, 101], dry_runs_anytime: true, own_scripts: []}
         agent_settings: {metrics_interval: 5}
         agent_pve_token: nanny@pve!agent=00000000-0000-0000-0000-000000000000

@@ -29,7 +29,7 @@ provisioner:
         control_plane_admin_email: admin@example.com
         agent_versions: ["{{ plane_version }}"]
         agent_package: "{{ agent_debs[plane_version] }}"
-        agent_policy: {}
+        agent_policy: {own_scripts: []}
         agent_settings: {metrics_interval: 10, proxmox_interval: 30}
         proxmox_access_look: [backup_age]
         proxmox_access_jobs: [snapshots, power]

@@ -19,16 +19,21 @@ from pydantic import (
 )
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.text import text_file
+from nanny_ops.protocol.text import text_file, toml_file
 
 PREFIX = "NANNY_"
 
 
-def _check_base_url(url: str) -> str:
+def _check_url(url: str, example: str) -> str:
     match = re.fullmatch(r"https?://(?:[\w.-]+|\[[0-9a-fA-F:]+\])(?::(\d{1,5}))?(?:/[^\s?#]*)?", url.strip())
     if url and (match is None or int(match[1] or 0) > 65535):
-        raise ValueError("give a URL without credentials, such as http://localhost:11434/v1")
+        wanted = "without credentials" if "@" in url else "that begins with http:// or https://"
+        raise ValueError(f"give a URL {wanted}, such as {example}")
     return url.strip()
+
+
+def _url_like(example: str) -> AfterValidator:
+    return AfterValidator(lambda url: _check_url(url, example))
 
 
 def origin_of(url: str) -> str:
@@ -56,10 +61,20 @@ def _check_origins(given: str) -> str:
 
 
 def _check_registries(given: str) -> str:
-    return ",".join(_check_base_url(url.strip()).rstrip("/") for url in given.split(",") if url.strip())
+    urls = (url.strip() for url in given.split(",") if url.strip())
+    return ",".join(_check_url(url, "https://registry.example.com:5000").rstrip("/") for url in urls)
 
 
-BaseUrl = Annotated[str, AfterValidator(_check_base_url)]
+def _read_switch(given: Any) -> Any:
+    """Take true and false, as the policy of a node does, for on and off."""
+    value = toml_file.unquoted(given)
+    if isinstance(value, bool):
+        return "on" if value else "off"
+    return given
+
+
+ModelUrl = Annotated[str, _url_like("http://localhost:11434/v1")]
+Switch = Annotated[Literal["on", "off"], BeforeValidator(_read_switch)]
 
 
 def _read_fields(given: Any) -> Any:
@@ -82,7 +97,7 @@ class ModelSettings(BaseModel):
 
     provider: Literal["openai", "anthropic", "scripted"]
     model: str = Field(min_length=1)
-    base_url: BaseUrl = ""
+    base_url: ModelUrl = ""
     api_key: SecretStr = SecretStr("")
     api_key_file: str = ""
     answer_tokens: AnswerTokens = ANSWER_TOKENS
@@ -125,7 +140,7 @@ class Settings(BaseModel):
     public_url: str = Field(
         "", description="URL by which users and agents reach the control plane; shown as verification_uri."
     )
-    rate_limits: Literal["on", "off"] = Field("on", description="Enable request limits; off is for benchmarks.")
+    rate_limits: Switch = Field("on", description="Enable request limits; off is for benchmarks.")
     rate_limit_requests: int = Field(
         100, ge=1, le=1_000_000, description="Requests per minute and user to the chat and operator APIs."
     )
@@ -149,7 +164,7 @@ class Settings(BaseModel):
     second_factor: Literal["optional", "required"] = Field(
         "optional", description="With required, whoever signs in with a password must set up an authenticator app."
     )
-    oidc_issuer: BaseUrl = Field(
+    oidc_issuer: Annotated[str, _url_like("https://accounts.google.com")] = Field(
         "https://accounts.google.com", description="Issuer URL of the OpenID Connect provider."
     )
     oidc_client_id: str = Field("", description="Client ID at that provider; if empty, single sign-on is off.")
@@ -185,17 +200,17 @@ class Settings(BaseModel):
         ge=0,
         description="Hours between scheduled dry runs that find pending updates of a host or guest; 0 disables them.",
     )
-    advisory_feeds: Literal["on", "off"] = Field(
+    advisory_feeds: Switch = Field(
         "off", description="Download security advisories from their publishers every six hours, to find known CVEs."
     )
-    advisory_mirror: BaseUrl = Field(
+    advisory_mirror: Annotated[str, _url_like("https://mirror.example.com/advisories")] = Field(
         "",
         description="URL of a directory with the files of a bundle of advisories, fetched instead of the publishers.",
     )
-    advisory_proxy: BaseUrl = Field(
+    advisory_proxy: Annotated[str, _url_like("http://proxy.example.com:3128")] = Field(
         "", description="URL of an HTTP proxy without a password, through which the publishers' advisories are fetched."
     )
-    image_checks: Literal["on", "off"] = Field(
+    image_checks: Switch = Field(
         "off", description="Ask registries every six hours whether the container images of guests have updates."
     )
     image_registries: Annotated[str, AfterValidator(_check_registries)] = Field(
@@ -244,7 +259,7 @@ class Settings(BaseModel):
     snapshot_max_age_hours: int = Field(
         72, ge=0, le=8760, description="Default age in hours at which these snapshots are removed."
     )
-    snapshot_prune: Literal["on", "off"] = Field(
+    snapshot_prune: Switch = Field(
         "on", description="Remove expired snapshots automatically; off leaves them until a user removes them."
     )
     patch_rest_failures: int = Field(
@@ -312,7 +327,7 @@ class Settings(BaseModel):
         8 * 1024 * 1024, ge=1024, description="Maximum size of the command output of an investigation in bytes."
     )
     investigation_max_tokens: int = Field(200_000, ge=1, description="Maximum number of tokens of an investigation.")
-    investigation_after_patch: Literal["on", "off"] = Field(
+    investigation_after_patch: Switch = Field(
         "on", description="Investigate the target of a patch whose probe has failed."
     )
     investigation_schedule_hours: int = Field(
@@ -324,7 +339,7 @@ class Settings(BaseModel):
     llm_provider: Literal["rules", "openai", "anthropic", "scripted"] = Field(
         "rules", description="API of the model that continues an investigation after the rules; rules uses no model."
     )
-    llm_base_url: BaseUrl = Field("", description="URL of that API; if empty, the vendor's own.")
+    llm_base_url: ModelUrl = Field("", description="URL of that API; if empty, the vendor's own.")
     llm_model: str = Field("", description="Name of the model; for scripted, the file with its answers.")
     llm_api_key: SecretStr = Field(SecretStr(""), description="API key of the model's provider.")
     llm_answer_tokens: AnswerTokens = Field(

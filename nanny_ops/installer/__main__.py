@@ -10,7 +10,7 @@ from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.installer import on_machine, on_node, options
 from nanny_ops.installer.control_plane import ControlPlane
 from nanny_ops.installer.host import Host
-from nanny_ops.installer.terminal import Terminal
+from nanny_ops.installer.terminal import Terminal, harmless
 
 
 def main(argv: Sequence[str]) -> int:
@@ -28,7 +28,7 @@ def main(argv: Sequence[str]) -> int:
         in_container = host.has("pveversion") and not wanted.here and not ControlPlane(host).is_installed()
         (on_node if in_container else on_machine).install(host, wanted, terminal)
     except NannyError as error:
-        print(f"./run install: {error.message}", file=sys.stderr)
+        print(f"./run install: {harmless(error.message)}", file=sys.stderr)
         return 2 if isinstance(error, SettingsError) else 1
     except KeyboardInterrupt:
         print("\n./run install: Interrupted. Run it again to go on.", file=sys.stderr)

@@ -5,6 +5,7 @@ import importlib.util
 import json
 import os
 import platform
+import re
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -22,12 +23,30 @@ SCRATCH = "/var/tmp"  # noqa: S108  directories in it are made by mkdtemp and mk
 
 
 @dataclass(frozen=True)
+class Package:
+    """The agent's Debian package."""
+
+    architecture: str
+    content: bytes
+    sha256: str
+
+
+@dataclass(frozen=True)
 class Bundle:
     """A directory with the control plane's wheelhouse, whose files have been compared with its manifest."""
 
     directory: Path
     version: str
     manifest: str
+
+    def package(self) -> Package:
+        """Return the agent's package. Raises MachineError."""
+        for name, digest in json.loads(self.manifest)["files"].items():
+            if found := re.fullmatch(r"packages/nanny-agent_[^_]+_([a-z0-9]+)\.deb", name):
+                content = (self.directory / name).read_bytes()
+                if hashlib.sha256(content).hexdigest() == digest:
+                    return Package(found[1], content, digest)
+        raise MachineError(f"The agent's package in {self.directory} is missing or damaged; unpack the archive again.")
 
     @contextmanager
     def on(self, host: Host) -> Iterator[str]:

@@ -8,11 +8,13 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from nanny_ops.errors import MachineError, SettingsError
-from nanny_ops.installer import settings_file
-from nanny_ops.installer.bundle import MANIFEST, Bundle
+from nanny_ops.installer import answer, settings_file
+from nanny_ops.installer.answer import Invitation
+from nanny_ops.installer.bundle import MANIFEST, Bundle, Package
 from nanny_ops.installer.host import LONG, Host, last_words
 from nanny_ops.installer.options import Options
 from nanny_ops.installer.terminal import Terminal
+from nanny_ops.protocol.agents import join_script
 
 HOME, DATA, TLS = "/opt/nanny-ops", "/var/lib/nanny-ops", "/etc/nanny-ops/tls"
 PROGRAM, ADMIN = f"{HOME}/bin/nanny-ops", "/usr/local/sbin/nanny-ops-admin"
@@ -50,8 +52,12 @@ class ControlPlane:
         return self.host.succeeds("test", "-e", f"/etc/systemd/system/{SERVICE}")
 
     def settings(self) -> dict[str, Any]:
-        """Return what its settings file sets. Raises SettingsError."""
-        return settings_file.parse(self.host.read(settings_file.PATH))
+        """Return what its settings file sets. Raises SettingsError, MachineError."""
+        found = settings_file.parse(self.host.read(settings_file.PATH))
+        for key, form in (("public_url", "address"), ("data_dir", "path")):
+            if found.get(key, "") != "":
+                answer.checked(found[key], form)
+        return found
 
     def is_new(self) -> bool:
         """Return whether it has never been set up: it has neither settings nor data. Raises SettingsError."""
@@ -81,18 +87,19 @@ class ControlPlane:
         settings = self.settings()
         url = settings.get("public_url") or f"http://127.0.0.1:{settings.get('port', 8000)}"
         own = settings.get("tls_cert") == f"{TLS}/cert.pem"
-        fingerprint = self._certificate()["sha256"] if own else ""
+        url = answer.checked(url, "address")
+        fingerprint = answer.checked(self._certificate().get("sha256"), "fingerprint") if own else ""
         if own and not wanted.name:
             self._check_address(url, terminal)
         admin, password = self._ensure_admin(wanted, terminal, settings if own else {})
         return Installed(bundle.version, url, admin, password, fingerprint)
 
-    def join_line(self, admin: str) -> str:
-        """Return a new command that joins all nodes of a cluster. Raises MachineError."""
-        done = self.host.run(ADMIN, "join", f"--as={admin}", "--cluster")
+    def invite(self, admin: str) -> Invitation:
+        """Return a new enrollment token, with the address for it. Raises MachineError."""
+        done = self.host.run(ADMIN, "join", f"--as={admin}", "--cluster", "--json")
         if done.exit_code != 0:
             raise MachineError(f"The control plane runs, but has no join command:\n{last_words(done)}")
-        return done.stdout.decode().strip()
+        return answer.invitation(done.stdout.decode(errors="replace"))
 
     def _settings_for(self, wanted: Options) -> dict[str, str | int]:
         """Return the settings to write: all for a new control plane, otherwise those that an option names."""
@@ -144,7 +151,7 @@ class ControlPlane:
 
     def _refuse_downgrade(self, bundle: Bundle) -> None:
         manifest = self.host.read(f"{HOME}/current/{MANIFEST}")
-        present = json.loads(manifest)["version"] if manifest else "0"
+        present = answer.checked(answer.record(manifest).get("version"), "version") if manifest else "0"
         if _numbers(present) > _numbers(bundle.version):
             raise SettingsError(
                 f"Version {present} is installed, and {bundle.version} may not read its data. Nothing was changed; "
@@ -185,7 +192,7 @@ class ControlPlane:
         if done.exit_code != 0:
             raise MachineError(f"The backup failed, so the data were not upgraded:\n{last_words(done)}")
         line = done.stdout.decode(errors="replace").strip().rpartition("\n")[2]
-        file: str = line.partition(" (")[0] if is_earlier else json.loads(line)["path"]
+        file = answer.checked(line.partition(" (")[0] if is_earlier else answer.record(line).get("path"), "path")
         terminal.say(f"Backed up to {file}.")
         return file
 
@@ -216,13 +223,13 @@ class ControlPlane:
             raise MachineError(f"The programs were not installed:\n{last_words(done)}")
 
     def _certificate(self) -> dict[str, Any]:
-        shown: dict[str, Any] = json.loads(self.host.must(PROGRAM, "certificate", "show", "--json"))
-        return shown
+        return answer.record(self.host.must(PROGRAM, "certificate", "show", "--json"))
 
     def _configure(self, changes: dict[str, str | int]) -> None:
         if "public_url" in changes:
             # Agents may still use the former names.
-            former = self._certificate()["names"] if self.host.succeeds("test", "-e", f"{TLS}/cert.pem") else []
+            has_one = self.host.succeeds("test", "-e", f"{TLS}/cert.pem")
+            former = answer.listed(self._certificate().get("names"), "name") if has_one else []
             names = [urlsplit(str(changes["public_url"])).hostname, *former]
             self.host.must(PROGRAM, "certificate", "make", *(f"--name={name}" for name in dict.fromkeys(names)))
             self._move_session(self.settings().get("public_url", ""), str(changes["public_url"]))
@@ -245,8 +252,7 @@ class ControlPlane:
         self.host.must("systemctl", "enable", "--now", SERVICE, *TIMERS)
 
     def _admins(self) -> list[str]:
-        users = json.loads(self.host.must(ADMIN, "user", "list", "--json", "--limit=100000"))
-        return [user["email"] for user in users if user["is_admin"] and not user["disabled"]]
+        return answer.admins(self.host.must(ADMIN, "user", "list", "--json", "--limit=100000"))
 
     def _ensure_admin(self, wanted: Options, terminal: Terminal, settings: dict[str, Any]) -> tuple[str, str]:
         """Return an admin, and the password if one was generated. With ``settings``, root is signed in as a new one."""
@@ -279,6 +285,19 @@ def show(installed: Installed, terminal: Terminal, commands: str) -> None:
     terminal.table(rows | {"Commands": f"{commands} --help"})
     if installed.fingerprint:
         terminal.say("Your browser does not know the certificate's issuer; compare the SHA-256 when it warns.")
+
+
+def show_join_line(invitation: Invitation, package: Package, terminal: Terminal, introduction: str) -> None:
+    """Print a join command that runs only the script and the package of this archive."""
+    script = join_script.script(invitation.address, {package.architecture: package.sha256})
+    line = join_script.line(invitation.address, script, invitation.token, ["--cluster"])
+    if line == invitation.line:
+        terminal.say(f"{introduction}\n\n{line}")
+    else:
+        terminal.warn(
+            "No join command is shown, since the control plane offers another script or package than this archive "
+            "has. That is to be expected only if you have changed its package_dir; then use 'nanny-ops join'."
+        )
 
 
 def _may_make_certificate(settings: dict[str, Any]) -> bool:

@@ -7,14 +7,15 @@ from pathlib import Path
 from typing import Self
 
 from nanny_ops.errors import MachineError
+from nanny_ops.installer import answer
 from nanny_ops.machine.run import DEFAULT_CAP, ProcessResult, run, run_to_files
 
 #: Neither ``su`` nor ``pct exec`` gives all of these.
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: Seconds for a question to a program, and for one that downloads, installs or copies.
 SHORT, LONG = 180.0, 3600.0
-#: Lines of a failed program's output that are shown.
-SHOWN_LINES = 15
+#: Lines of a failed program's output that are shown, and characters of each.
+SHOWN_LINES, SHOWN_WIDTH = 15, 500
 #: A shell reports a program that a signal has ended with a higher exit code.
 KILLED = 128
 
@@ -48,8 +49,8 @@ class Host:
             raise MachineError(f"'{' '.join(argv[:3])}' {how}:\n{last_words(done)}")
         return done.stdout.decode(errors="replace").strip()
 
-    def follow(self, script: str, show: Callable[[str], None]) -> bool:
-        """Run a shell script that may hold a secret, show its lines as they come, and return whether it worked."""
+    def follow(self, script: str, stdin: bytes, show: Callable[[str], None]) -> bool:
+        """Run a shell script, show its lines as they come, and return whether it worked."""
         with tempfile.TemporaryDirectory() as scratch:
             log, shown = Path(scratch, "output"), 0
 
@@ -62,8 +63,8 @@ class Host:
                 return False
 
             done = run_to_files(
-                [*self.enter, "sh"],
-                stdin=f"{{ {script}\n}} </dev/null 2>&1\n".encode(),
+                [*self.enter, "sh", "-c", f"exec 2>&1\n{script}"],
+                stdin=stdin,
                 stdout=log,
                 stderr=Path(scratch, "errors"),
                 stopping=show_new,
@@ -110,11 +111,11 @@ class Host:
 
         Raises MachineError.
         """
-        found = self.must("hostname", "-I").split()
+        found = answer.listed(self.must("hostname", "-I").split(), "name")
         return sorted((one for one in found if not one.startswith("169.254.")), key=lambda one: ":" in one)
 
 
 def last_words(done: ProcessResult) -> str:
-    """Return the end of a program's output, indented."""
+    """Return the end of a program's output, marked so that it cannot pass for the installer's own words."""
     lines = (done.stdout + b"\n" + done.stderr).decode(errors="replace").splitlines()
-    return "\n".join([f"  {line}" for line in lines if line.strip()][-SHOWN_LINES:])
+    return "\n".join([f"  | {line[:SHOWN_WIDTH]}" for line in lines if line.strip()][-SHOWN_LINES:])

@@ -15,7 +15,7 @@ IMAGE_CHECKS = "Registries will be asked for newer Docker images of your guests 
 
 def install(host: Host, wanted: Options, terminal: Terminal) -> None:
     """Ask what the options leave open, install, and print the join command. Raises MachineError, SettingsError."""
-    if unused := wanted.given(*OF_CONTAINER, "allow", "auditor_only"):
+    if unused := wanted.given(*OF_CONTAINER, "allow", "strict", "auditor_only"):
         raise SettingsError(f"{unused}: only for a container on a node of Proxmox VE. Nothing was changed.")
     if "@" in (wanted.proxy or ""):
         raise SettingsError("Advisories cannot use a proxy that needs a password; see docs/cves.md for bundles.")
@@ -25,6 +25,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
     if plane.is_new():
         wanted = _ask_for_new(plane, wanted, terminal)
     with bundle.opened(wanted.source, terminal) as files:
+        package = files.package()
         try:
             installed = plane.install(files, wanted, terminal)
         except MachineError as error:
@@ -33,8 +34,8 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
     if installed.url.startswith("http://127.0.0.1"):
         terminal.say("Only this machine reaches it. To let nodes join, run './run install --name HOST'.")
         return
-    line = plane.join_line(installed.admin)
-    terminal.say(f"To join a cluster, run this as root on one of its nodes within an hour:\n\n{line}")
+    introduction = "To join a cluster, run this as root on one of its nodes within an hour:"
+    control_plane.show_join_line(plane.invite(installed.admin), package, terminal, introduction)
 
 
 def _ask_for_new(plane: ControlPlane, wanted: Options, terminal: Terminal) -> Options:

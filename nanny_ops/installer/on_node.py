@@ -1,10 +1,15 @@
-"""Install the control plane in a container of the node on which the installer runs, and join the cluster."""
+"""Install the control plane in a container of the node on which the installer runs, and join the cluster.
+
+The container may have been taken over, so the nodes run only what the archive has.
+"""
 
 from contextlib import nullcontext
 from dataclasses import replace
 
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.installer import bundle, container, control_plane, options, uplink
+from nanny_ops.installer.answer import Invitation
+from nanny_ops.installer.bundle import Package
 from nanny_ops.installer.container import MEMORY, Plan
 from nanny_ops.installer.control_plane import PROGRAM, TLS, ControlPlane, Installed
 from nanny_ops.installer.host import Host
@@ -12,6 +17,7 @@ from nanny_ops.installer.on_machine import ask_email
 from nanny_ops.installer.options import LEVELS, OF_CONTAINER, Options
 from nanny_ops.installer.proxmox import DISK, Network, Node
 from nanny_ops.installer.terminal import Terminal, yes_or_no
+from nanny_ops.protocol.agents import join_script
 from nanny_ops.protocol.pve.pve_access import AUDITOR, FOR_JOBS, READER, WORKER, privilege_names
 
 #: The identity of a registered agent, and what its node allows.
@@ -23,6 +29,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
     """Create the container or upgrade in the one that exists, and join. Raises MachineError, SettingsError."""
     node = Node(host)
     node.demand_quorum()
+    wanted = replace(wanted, strict=wanted.strict or terminal.asks)
     vmid, planned = container.find(node), None
     if vmid is None:
         wanted, planned = _offer(node, wanted, terminal)
@@ -34,6 +41,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
         bundle.opened(wanted.source, terminal) as files,
         container.created(node, planned, terminal) if planned else nullcontext(),
     ):
+        package = files.package()
         # 'pct exec' and 'pct enter' do not search /usr/local/bin.
         plane.host.must("ln", "-sfn", PROGRAM, "/usr/bin/nanny-ops")
         if wanted.proxy is not None:
@@ -41,15 +49,18 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
             uplink.set_for_apt(plane.host, proxy)
             wanted = replace(wanted, proxy=proxy.for_advisories)
         installed = plane.install(files, wanted, terminal)
-    line = ""
+    invitation = None
     try:
-        line = plane.join_line(installed.admin)
+        invitation = plane.invite(installed.admin)
         if not wanted.no_join and _belongs_elsewhere(host, plane, installed):
             terminal.say("This node has joined another control plane, and stays there. The join command would move it.")
         elif not wanted.no_join:
-            _join(node, line, wanted, terminal)
+            _join(node, invitation, package, wanted, terminal)
     finally:  # the password must be shown whatever becomes of the nodes
-        _show(installed, vmid, planned, line, terminal)
+        _show(installed, vmid, planned, terminal)
+        if invitation:
+            introduction = "To join another node or cluster, run this as root there within an hour:"
+            control_plane.show_join_line(invitation, package, terminal, introduction)
 
 
 def _offer(node: Node, wanted: Options, terminal: Terminal) -> tuple[Options, Plan]:
@@ -102,6 +113,9 @@ def _with_level(wanted: Options, terminal: Terminal) -> Options:
 def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
     joins = f"{', '.join(node.names)}: the agent, two API tokens, and the policy '{wanted.allow}'"
     downloads = "downloaded from the internet every 6 hours (--no-advisories: never)"
+    scripts = "any that an operator adds, as root (--strict: only those that come with the agent)"
+    if wanted.strict:
+        scripts = "only those that come with the agent ('nanny-agent allow' allows your own)"
     asks = "registries are asked for newer Docker images (--no-image-checks: never)"
     return {
         "Container": f"{planned.vmid} on {node.name}, unprivileged, up to {MEMORY} MiB, starts with the node",
@@ -114,7 +128,7 @@ def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
         "Advisories": downloads if wanted.advisories else "not downloaded",
         "Images": asks if wanted.image_checks else "no registry is asked",
         "Nodes": "none joins" if wanted.no_join else joins,
-    } | ({} if wanted.no_join else _privileges(node))
+    } | ({} if wanted.no_join else {"Scripts": scripts} | _privileges(node))
 
 
 def _privileges(node: Node) -> dict[str, str]:
@@ -151,23 +165,24 @@ def _belongs_elsewhere(host: Host, plane: ControlPlane, installed: Installed) ->
     return host.read(AGENT_CA).strip() != plane.host.read(f"{TLS}/ca.pem").strip()
 
 
-def _join(node: Node, line: str, wanted: Options, terminal: Terminal) -> None:
+def _join(node: Node, invitation: Invitation, package: Package, wanted: Options, terminal: Terminal) -> None:
     terminal.say(f"Joining {', '.join(node.names)}.\n")
-    given = (f" --allow {wanted.allow}" if wanted.allow else "") + (" --auditor-only" if wanted.auditor_only else "")
+    given = ["--allow", wanted.allow] if wanted.allow else []
+    given += [option for option in (wanted.given("strict"), wanted.given("auditor_only")) if option]
     # With that option an upgrade does not fail for unknown details, as of an agent that stays at its version.
     is_upgrade = not wanted.auditor_only and node.host.succeeds("test", "-e", IDENTITY)
-    if not node.host.follow(f"{line} --yes{given}{' --auditor-only' if is_upgrade else ''}", terminal.say):
+    words = ["--cluster", "--yes", *given, *(["--auditor-only"] if is_upgrade else [])]
+    command, stdin = join_script.with_package(invitation.address, invitation.token, package.content, words)
+    if not node.host.follow(command, stdin, terminal.say):
         raise MachineError(
             "The control plane runs, but not every node has joined and is healthy; the reason is above. "
-            f"Remove it and run './run install{given}' again."
+            f"Remove it and run '{' '.join(['./run install', *given])}' again."
         )
 
 
-def _show(installed: Installed, vmid: int, planned: Plan | None, line: str, terminal: Terminal) -> None:
+def _show(installed: Installed, vmid: int, planned: Plan | None, terminal: Terminal) -> None:
     control_plane.show(installed, terminal, f"pct exec {vmid} -- nanny-ops")
     if planned and planned.network.address is None:
         terminal.say(
             f"Reserve its address in your DHCP server, or the console may move. 'pct config {vmid}' has its MAC."
         )
-    if line:
-        terminal.say(f"To join another node or cluster, run this as root there within an hour:\n\n{line}")

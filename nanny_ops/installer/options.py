@@ -40,6 +40,7 @@ class Options:
     proxy_of_shell: str = ""
     here: bool = False
     allow: str = ""
+    strict: bool = False
     auditor_only: bool = False
     no_join: bool = False
     vmid: int = 0
@@ -71,7 +72,7 @@ def parse(argv: Sequence[str], stdin: TextIO) -> Options:
         if not low <= values.get(name, low) <= high:
             raise SettingsError(f"--{name} is a number from {low} to {high}.")
     wanted = Options(**values)
-    if wanted.no_join and (unused := wanted.given("allow", "auditor_only")):
+    if wanted.no_join and (unused := wanted.given("allow", "strict", "auditor_only")):
         raise SettingsError(f"{unused} is for the nodes that join; leave it or --no-join out.")
     return wanted
 
@@ -139,6 +140,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--proxy", type=proxy, metavar="URL|none", help="HTTP proxy for advisories and for a container's updates.")
     add = parser.add_argument_group("on a node of Proxmox VE").add_argument
     add("--allow", type=level, metavar="|".join(LEVELS), help=f"What the nodes allow: {', '.join(LEVELS.values())}.")
+    add("--strict", action="store_true", help="New nodes run only shipped scripts; the default unless unattended.")
     add("--auditor-only", action="store_true", help="Not needed: the agents' own API tokens always only audit.")
     add("--no-join", action="store_true", help="Only print the join command.")
     add("--here", action="store_true", help="Install on the node itself, without a container.")

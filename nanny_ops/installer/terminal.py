@@ -18,7 +18,7 @@ class Terminal:
 
     def say(self, text: str = "") -> None:
         """Print a line at once."""
-        print(text, flush=True)
+        print(harmless(text), flush=True)
 
     def warn(self, *warnings: str) -> None:
         """Print each warning as a line."""
@@ -48,6 +48,13 @@ class Terminal:
                 return check(answer.strip() or default)
             except SettingsError as error:
                 self.say(error.message)
+
+
+def harmless(text: str) -> str:
+    """Replace what could steer a terminal; a text may quote the container, or a guest's name."""
+    return "".join(
+        one if one.isprintable() or one == "\n" else "\N{REPLACEMENT CHARACTER}" for one in text.expandtabs()
+    )
 
 
 def yes_or_no(answer: str) -> bool:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
+from nanny_ops.protocol.agents.policy import MAKE_STRICT
 from nanny_ops.protocol.text.plural import counted
 
 FindingKind = Literal[
@@ -15,6 +16,7 @@ FindingKind = Literal[
     "old_snapshot",
     "version_drift",
     "no_health_check",
+    "not_strict",
 ]
 FindingState = Literal["open", "muted", "resolved"]
 
@@ -45,6 +47,12 @@ TOPICS: dict[FindingKind, Topic] = {
         "system",
         "A patch that breaks it may not be rolled back. After a repair, try again: nanny-ops patch NAME --dry-run",
         "Whether the health check works is",
+    ),
+    "not_strict": Topic(
+        "Policy not strict",
+        "team",
+        f"Run this as root on one node of each cluster: {MAKE_STRICT} --cluster",
+        "The policy is",
     ),
     "no_backup": Topic(
         "No current backup", "guest", "Add it to a backup job, under Datacenter in Proxmox VE.", "Backups are"

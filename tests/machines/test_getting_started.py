@@ -156,6 +156,8 @@ def test_the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on
     assert "nanny-ops-install" not in site.inside("ls", "/var/tmp")
     assert site.testbed.proxmox.cluster.storages["local"].volumes_on(NODE) == [], "the template is removed"
     assert len(site.ask("agent", "list")) == len(site.testbed.machines)
+    assert all("The policy is strict" in node.must("nanny-agent", "policy") for node in site.testbed.machines.values())
+    assert re.search(r"(?m)^curl .* --strict --cluster", site.printed[0])
 
 
 def test_daemon_token_has_only_audit_privileges_and_lacks_none(site: Site) -> None:

@@ -174,6 +174,38 @@ def test_allow_guests_policy_permits_guest_patches_but_not_the_host(site: Site) 
     assert found["outcome"] == "ok", found
 
 
+def test_the_line_has_made_the_nodes_strict_and_one_command_changes_that(site: Site) -> None:
+    def policies() -> list[str]:
+        return [site.must(f"cat {POLICY}", node) for node in NODES]
+
+    before = policies()
+    assert [text.endswith("\nown_scripts = []\n") for text in before] == [True, True]
+    assert "The policy is strict" in site.must("nanny-agent status")
+    features = "images rehearsals release-upgrades own-scripts --cluster --yes"
+    site.must(f"nanny-agent allow {features}")
+    assert site.must("nanny-agent allow --cluster").count(" not allowed ") == 2, "only own scripts on the hosts"
+    assert ("NannyOpsClone" in site.ours(), "not strict" in site.must("nanny-agent status", "pve2")) == (True, True)
+    assert site.must(f"{site.line()} --allow guests --cluster --yes --wait 0").count("needs no change") == 2
+    site.must(f"nanny-agent withdraw {features}")
+    assert policies() == [f"{text}images = false\nrehearsals = false\n" for text in before]
+    assert "NannyOpsClone" not in site.ours()
+
+
+def test_a_package_on_the_node_joins_the_cluster_without_a_download(site: Site) -> None:
+    site.must("nanny-agent leave --yes", "pve2")
+    made = site.http.post("/api/join", json={}).json()
+    shutil.copy(site.package, site.lab.machines["pve1"].rootfs / "root/agent.deb")
+    aside = site.package.rename(site.package.with_suffix(".aside"))
+    try:
+        site.must(
+            f"NANNY_JOIN_TOKEN={made['token']} nanny-agent join --package /root/agent.deb --cluster --yes --wait 1"
+        )
+    finally:
+        aside.rename(site.package)
+    assert sorted(site.agents()) == list(NODES)
+    assert "The policy is strict" in site.must("nanny-agent policy", "pve2"), "as the node that has joined it"
+
+
 def test_repeated_join_changes_nothing(site: Site) -> None:
     before = (site.agents()["pve1"]["agent_id"], site.must(f"cat {READ_TOKEN}; systemctl show -p MainPID nanny-agent"))
     assert "pve1 needs no change" in site.must(f"{site.line()} --wait 0")

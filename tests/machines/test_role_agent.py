@@ -124,6 +124,14 @@ def test_no_secret_is_left_on_the_controller_or_in_the_agent_identity(site: Site
     assert token not in identity
 
 
+def test_a_play_without_own_scripts_keeps_a_machine_strict(site: Site) -> None:
+    site.machine.must("nanny-agent", "withdraw", "own-scripts", "--yes")
+    passed(site.role())
+    assert "The policy is strict" in site.machine.must("nanny-agent", "policy")
+    passed(site.role(agent_policy=site.variables["agent_policy"] | {"own_scripts": ["guests"]}))
+    assert 'own_scripts = ["guests"]' in site.machine.must("cat", "/etc/nanny-ops/policy.toml")
+
+
 def test_check_mode_reports_a_stopped_or_removed_agent(site: Site) -> None:
     site.machine.must("systemctl", "stop", "nanny-agent")
     assert passed(site.role("--check")).changed(site.machine.hostname) == ["Start the agent"]

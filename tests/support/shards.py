@@ -47,7 +47,7 @@ def _scenario(name: str, *roles: str) -> tuple[str, ...]:
 _COLLECTION = "ansible/collections/ansible_collections/nanny/ops"
 _BUILD = ("packaging", "release", "requirements/agent.txt", "requirements/control.txt")
 _AGENT = _source("agent", "helper", "cli/node", "machine/launch", "machine/updates")
-_INSTALL = (*_BUILD, *_source("installer", "cli/node/join"))
+_INSTALL = (*_BUILD, *_source("installer", "cli/node/join", "protocol/agents/join*"))
 _PATCH = _source("patch_scripts", "machine/procedure", "machine/packages")
 #: Debian 13 repeats these apart from the other tests of machines, since each boots a cluster.
 _CLUSTERS = _tests("machines", "getting_started", "join")

@@ -75,6 +75,7 @@ from nanny_ops.protocol.agents.enrollment import (
     TokenAnswer,
     TokenFile,
 )
+from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text.arguments import Parser
 
 log = logging.getLogger(__name__)
@@ -83,7 +84,7 @@ MAX_IPS, MAX_TEXT = 256, 255
 
 #: Commands that, run by root, use the secrets that systemd passes to the daemon.
 USE_DAEMON_SECRETS = frozenset({"collect", "status"})
-WITHOUT_CONTROL_PLANE = frozenset({"diagnose", "leave", "policy", "profile", "trust"})
+WITHOUT_CONTROL_PLANE = frozenset({"allow", "diagnose", "leave", "policy", "profile", "trust", "withdraw"})
 #: Directories of units, installed by a package or by hand.
 UNITS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 
@@ -125,7 +126,7 @@ def _add_own_flags(command: argparse.ArgumentParser, name: str) -> None:
     if name in {"register", "trust"}:
         text = "Settings file of the privileged helper; used to pin its keys as root."
         command.add_argument("--helper-config", metavar="FILE", help=text)
-    if name in {"join", "leave"}:
+    if name in {"join", "leave", "allow", "withdraw"}:
         add_options(command, name)
     if name == "policy":
         add_question(command)
@@ -155,7 +156,8 @@ def _exit_code_of(arguments: list[str]) -> int:
     try:
         return _run(arguments, os.environ)
     except NannyError as error:
-        print(f"nanny-agent: {error.message}", file=sys.stderr)
+        # It may quote the control plane.
+        print("nanny-agent:", "\n".join(map(plain, error.message.split("\n"))), file=sys.stderr)
         code = exit_code(error)
         # Also if a version on trial cannot read its settings, which happens before _run_again.
         return Restart().end(code, os.environ) if arguments[:1] == ["run"] else code
@@ -409,10 +411,19 @@ def _leave(settings: Settings, dependencies: Dependencies, options: argparse.Nam
     return leave(settings, dependencies, options)
 
 
+def _allow(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
+    from nanny_ops.cli.node.join.allow import change  # the daemon does not need it in its memory
+
+    del dependencies
+    return change(settings, options)
+
+
 Command = Callable[[Settings, Dependencies, argparse.Namespace], int]
 COMMANDS: dict[str, tuple[Command, str]] = {
     "join": (_join, "Create what this node's agent lacks: roles, tokens and policy; shows the changes first."),
     "leave": (_leave, "Undo the join command: revoke the agent, and remove its tokens, roles and package."),
+    "allow": (_allow, "Allow features on this node or its cluster, or list them; shows the changes first."),
+    "withdraw": (_allow, "Withdraw features; without own-scripts, only the scripts that came with the agent run."),
     "register": (
         _register,
         "Register this machine with the control plane, by a user's approval or an enrollment token.",

@@ -26,7 +26,9 @@ from nanny_ops.machine.trust.policy import (
     report,
 )
 from nanny_ops.patch_scripts import shipped
+from nanny_ops.protocol.agents.policy import describe_strictness
 from nanny_ops.protocol.operation import parse_vmid
+from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.text.clock import parse_stamp, stamp
 
 #: Placeholder for a script that is not named; it matches no list of scripts.
@@ -87,9 +89,11 @@ def _check(policy: Policy, path: str, now: datetime, options: argparse.Namespace
     forbidden = refusal(policy, now, options)
     named = path or "no file"
     if options.json:
-        print(json.dumps({"file": path, "allowed": not forbidden, "reason": forbidden}, indent=2))
+        verdict = {"file": path, "allowed": not forbidden, "reason": forbidden}
+        print(json.dumps(verdict | {"strict": policy.own_scripts == frozenset()}, indent=2))
     else:
-        print(f"{named}: {forbidden or 'allowed.'}")
+        print(f"{named}: {forbidden or 'allowed.'}", flush=True)
+        print(describe_strictness(report(policy, path)), file=sys.stderr)
     changes_guests = options.operation in {PATCH, ROLLBACK} and options.mode == "apply" and not options.command_name
     if changes_guests and not (forbidden or options.json or policy.refuses_rollbacks()):
         print(ROLLBACK_NOTE, file=sys.stderr)
@@ -169,6 +173,7 @@ def _described(policy: Policy, path: str, dependencies: Dependencies) -> dict[st
     change = times.change(now) if changes and times is not None else None
     return {
         **{name: value for name, value in asdict(report(policy, path)).items() if name not in _OF_ACCESS},
+        "strict": policy.own_scripts == frozenset(),
         "changes_allowed_now": changes and (times is None or times.allow(now)),
         "until": stamp(change) if change is not None else None,
     }
@@ -181,13 +186,17 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
     rows += [("read only", ", ".join(found["read_only"]))] if policy.read_only else []
     rollbacks = "not allowed" if policy.refuses_rollbacks() else "allowed; ordered_rollbacks = false forbids them"
     rows.append(("ordered rollbacks", rollbacks))
-    rows.append(("image updates", "allowed" if policy.images else "not allowed; images = true allows them"))
+    for name, feature, is_allowed in (
+        ("image updates", "images", policy.images),
+        ("rehearsals", "rehearsals", policy.rehearsals),
+        ("release upgrades", "release-upgrades", RELEASE_UPGRADE in policy.operations),
+    ):
+        rows.append((name, "allowed" if is_allowed else f"not allowed; 'nanny-agent allow {feature}' allows them"))
+    rows.append(("own scripts", describe_strictness(report(policy, found["file"]))))
     rows.append(("signatures", f"{found['signatures']}, {found['threshold']} needed"))
     rows.append(("times", "always" if policy.times is None else str(policy.times)))
     if policy.times is not None:
         rows.append(("dry runs", "always" if policy.dry_runs_anytime else "at these times"))
-    if policy.rehearsals:
-        rows.append(("rehearsals", "allowed"))
     if policy.offline_windows:
         rows.append(("offline windows", "allowed"))
     verdict = "allowed" if found["changes_allowed_now"] else "not allowed"

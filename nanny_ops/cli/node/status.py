@@ -34,8 +34,10 @@ from nanny_ops.machine.trust import pinned_keys
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
 from nanny_ops.machine.trust.policy import find as find_policy
 from nanny_ops.machine.trust.policy import load as load_policy
+from nanny_ops.machine.trust.policy import report as report_policy
 from nanny_ops.machine.trust.trusted_keys import read_local, usable
 from nanny_ops.protocol.agents.enrollment import LIMITED, AgentStatus, TokenFile
+from nanny_ops.protocol.agents.policy import PolicyReport, describe_strictness
 from nanny_ops.protocol.logic.package_list import plain
 
 #: Seconds that ``status`` waits for the control plane in all.
@@ -99,8 +101,23 @@ def show_status(settings: Settings, dependencies: Dependencies, options: argpars
         "trusted_keys": _trusted(settings),
         "helper": helper_state(settings),
     } | found
-    print(json.dumps(found, indent=2) if options.json else _table(found))
+    enforced = _enforced_policy(settings, found["helper"])
+    found["strict"] = None if enforced is None else enforced.own_scripts == []
+    print(json.dumps(found, indent=2) if options.json else _table(found, enforced))
     return code
+
+
+def _enforced_policy(settings: Settings, helper: Mapping[str, Any] | None) -> PolicyReport | None:
+    """Return what the policy says of scripts, as the process that starts jobs reads it; None if that is unknown."""
+    if helper is not None:
+        if not (reported := helper.get("policy")):
+            return None
+        return PolicyReport(**{key: reported[key] for key in ("own_scripts", "scripts", "signatures")})
+    try:
+        path = find_policy(settings.policy_file)
+        return report_policy(load_policy(path), path)
+    except SettingsError:
+        return None
 
 
 async def ask(
@@ -224,7 +241,7 @@ def _helper_rows(found: Mapping[str, Any] | None) -> list[tuple[str, str]]:
     return [*rows, ("", found["problem"])] if found["problem"] else rows
 
 
-def _table(found: Mapping[str, Any]) -> str:
+def _table(found: Mapping[str, Any], policy: PolicyReport | None = None) -> str:
     problems = found.get("problems", ())
     health = LIMITED if problems and found["health"] == "healthy" else found["health"]
     rows = [("control plane", found["control_plane"]), ("agent", found["agent_id"]), ("health", health)]
@@ -248,6 +265,7 @@ def _table(found: Mapping[str, Any]) -> str:
     known = found["trusted_keys"]
     rows.append(("trusted keys", "none pinned yet" if known is None else ", ".join(known) or "none"))
     rows += _helper_rows(found["helper"])
+    rows.append(("own scripts", describe_strictness(policy) if policy else "unknown; see 'nanny-agent policy show'"))
     for name, count in (found["spool"] or {}).items():
         rows.append((name.replace("_", " "), str(count)))
     return "\n".join(f"{left:<22}{right}" for left, right in rows)

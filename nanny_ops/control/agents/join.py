@@ -1,16 +1,10 @@
-"""The join command, and the script and packages that it fetches.
-
-The line has the SHA-256 of the script, and the script has the CA and the SHA-256 of each package. So everything that a
-node runs or trusts follows from the line, and its token is sent only over a verified connection.
-"""
+"""The join command, and the script and packages that it fetches."""
 
 import hashlib
 import re
-import shlex
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from importlib.resources import files
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -23,7 +17,9 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.settings import Settings, is_loopback
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.join import SCRIPT_FILE, TOKEN_VARIABLE, JoinLine, JoinRequest
+from nanny_ops.protocol.agents import join_script
+from nanny_ops.protocol.agents.join import JoinLine, JoinRequest
+from nanny_ops.protocol.agents.join_script import Address
 from nanny_ops.protocol.text import text_file
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.token import EnrollmentTokenRequest
@@ -35,12 +31,10 @@ _PACKAGE = re.compile(r"nanny-agent_[^_]+_([a-z0-9]+)\.deb")
 
 @dataclass(frozen=True)
 class Script:
-    """The script that a line fetches from ``url``."""
+    """The script that a line fetches from ``address``."""
 
     text: str
-    url: str
-    #: Whether it brings the CA of the control plane; otherwise the node must know it.
-    has_authority: bool
+    address: Address
 
 
 def packages(settings: Settings) -> dict[str, Path]:
@@ -66,10 +60,8 @@ def make_script(settings: Settings, url: str) -> Script:
         authority = _authority(settings) if url.startswith("https:") else ""
     except OSError as error:
         raise _unreadable(error) from error
-    listed = "\n".join(f"{name} {digest}" for name, digest in sorted(digests.items()))
-    words = {"URL": shlex.quote(url), "AUTHORITY": shlex.quote(authority), "PACKAGES": shlex.quote(listed)}
-    template = files(__package__).joinpath("join.sh").read_text("utf-8")
-    return Script(re.sub("@([A-Z]+)@", lambda found: words[found[1]], template), url, bool(authority))
+    address = Address(url, authority)
+    return Script(join_script.script(address, digests), address)
 
 
 def add_line(tx: Tx, person: Person, request: JoinRequest, script: Script, now: datetime) -> JoinLine:
@@ -78,13 +70,15 @@ def add_line(tx: Tx, person: Person, request: JoinRequest, script: Script, now: 
         name="join line", max_uses=MAX_MACHINES, expires_in=LIFETIME, team_id=request.team_id
     )
     token, secret = tokens.add_enrollment(tx, person, wanted, now)
-    # The node cannot verify the certificate before it has the script; the SHA-256 verifies the script instead.
-    fetch = ["curl", "-fsSko" if script.has_authority else "-fsSo", SCRIPT_FILE, f"{script.url}/api/join/script"]
-    verify = f'echo "{hashlib.sha256(script.text.encode()).hexdigest()}  {SCRIPT_FILE}" | sha256sum -c'
     options = (["--allow", request.allow] if request.allow else []) + (["--cluster"] if request.cluster else [])
-    start = " ".join([f"{TOKEN_VARIABLE}={secret}", "sh", SCRIPT_FILE, *options])
-    line = f"{shlex.join(fetch)} && {verify} && {start}"
-    return JoinLine(line=line, token_id=token.id, expires_at=stamp(token.expires_at))
+    return JoinLine(
+        line=join_script.line(script.address, script.text, secret, options),
+        token_id=token.id,
+        expires_at=stamp(token.expires_at),
+        token=secret,
+        url=script.address.url,
+        authority=script.address.authority,
+    )
 
 
 def _require_usable(url: str) -> None:

@@ -24,6 +24,7 @@ from nanny_ops.protocol.agents.policy import (
     PolicyReport,
     allows_own_scripts,
     how_to_allow,
+    how_to_allow_feature,
     how_to_allow_order,
     no_own_scripts,
 )
@@ -131,8 +132,8 @@ def require_rehearsals(tx: Tx, agent: Agent, now: datetime) -> None:
     reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
     if reported is not None and reported.at >= now - MAX_REPORT_AGE and not _restored(reported).rehearsals:
         query_service.record_forbidden(agent, reported.at)
-        how = "Run 'nanny-agent join --rehearsals' on the node"
-        raise Conflict(f"The local policy of {agent.hostname} does not allow rehearsals. {how}.")
+        how = how_to_allow_feature("rehearsals")
+        raise Conflict(f"The local policy of {agent.hostname} does not allow rehearsals. {how}")
 
 
 def _restored(report: policy_store.ReportedPolicy) -> PolicyReport:

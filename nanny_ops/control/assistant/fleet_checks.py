@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.assistant import trend
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
 from nanny_ops.control.assistant.target_filter import Check
@@ -18,6 +20,8 @@ from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.storage import FULL, NO_LONGER_FULL
 from nanny_ops.control.fleet.store import snapshot_store, task_store
 from nanny_ops.control.schedules import cover as schedule_cover
+from nanny_ops.protocol.agents.feature import STRICT_POLICY
+from nanny_ops.protocol.agents.policy import has_chosen_scripts
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.finding import FindingKind
 from nanny_ops.protocol.logic.package_list import plain
@@ -55,6 +59,7 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
             known = None if detail is None or item.status == "unknown" else plain(detail)[:DETAIL_CAP]
             yield Sighting(kind, item.scope, _key(item), _name(item), _path(item), known, opens=item not in easing)
     yield from _versions(hosts)
+    yield from _open_policies(view, team_id)
 
 
 def _key(item: Target) -> str:
@@ -215,3 +220,26 @@ def _versions(hosts: list[Target]) -> Iterator[Sighting]:
         parts = [f"{version} on {join_first(sorted(names))}" for version, names in sorted(versions.items())]
         detail = plain(f"Proxmox VE {'; '.join(parts)}.")[:DETAIL_CAP] if parts[1:] else None if unknown else ""
         yield Sighting("version_drift", scope, scope, plain(name), "/console/nodes", detail)
+
+
+def _open_policies(view: FleetView, team_id: str) -> Iterator[Sighting]:
+    """Yield one sighting for all nodes whose owners have not decided whose scripts run there."""
+    if not view.agents:
+        return
+    policy_store.read_ahead(view.tx, view.agents)
+    open_nodes, too_old, is_known = list[str](), list[str](), True
+    for agent in sorted(view.agents.values(), key=lambda agent: agent.hostname):
+        policy, knows_key = policies.get_policy(view.tx, agent), STRICT_POLICY in agent.features
+        if policy is None and (knows_key or agent.last_seen is None):
+            is_known = False
+        elif policy is None or not has_chosen_scripts(policy):
+            open_nodes.append(agent.hostname)
+            if not knows_key:
+                too_old.append(agent.hostname)
+    detail = "" if is_known else None
+    if open_nodes:
+        detail = f"Whoever takes over the control plane can run code as root on {join_first(open_nodes)}."
+        upgrade = f" Upgrade the agent first on {join_first(too_old)}."[: DETAIL_CAP // 2] if too_old else ""
+        detail = plain(detail[: DETAIL_CAP - len(upgrade)] + upgrade)
+    # The name is fixed, since a finding that returns under another name loses its mute.
+    yield Sighting("not_strict", team_id, team_id, "the nodes", "/console/agents", detail)

@@ -15,6 +15,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.agents.feature import IMAGES
+from nanny_ops.protocol.agents.policy import how_to_allow_feature
 from nanny_ops.protocol.application import MAX_SERVICES, WHY_LEFT, ImagePlan
 from nanny_ops.protocol.image_name import DIGEST, as_package
 from nanny_ops.protocol.patch import PackageChange
@@ -30,7 +31,7 @@ def obstacle(tx: Tx, agent: Agent) -> str:
     if IMAGES not in agent.features:
         return f"The agent on {agent.hostname} is too old to update images."
     if (policy := policies.get_policy(tx, agent)) is not None and not policy.images:
-        return f"The local policy of {agent.hostname} does not allow image updates; add images = true to it."
+        return f"The local policy of {agent.hostname} does not allow image updates. {how_to_allow_feature('images')}"
     return ""
 
 

@@ -12,6 +12,7 @@ from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.rehearsal import isolation
 from nanny_ops.machine.rehearsal.isolation import Conf
+from nanny_ops.protocol.agents.policy import how_to_allow_feature
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.pve.protection import snapshot_reserve
 from nanny_ops.protocol.pve.pve_access import FOR_CLONES
@@ -23,7 +24,7 @@ SCRIPT_MARK = b"# nanny-ops: rehearsal"
 LINKING, COPYING = frozenset({"lvmthin", "rbd", "btrfs"}), frozenset({"zfspool"})
 #: Memory in MiB that the node keeps, and that Proxmox VE gives a container which names none.
 MEMORY_RESERVE, DEFAULT_MEMORY = 256, 512
-_HOW = "Run 'nanny-agent join --rehearsals' on the node."
+_HOW = how_to_allow_feature("rehearsals")
 
 
 def refusal(*reasons: str) -> StepFailed:

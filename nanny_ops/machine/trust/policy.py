@@ -15,6 +15,7 @@ from nanny_ops.protocol.agents.policy import (
     PolicyReport,
     allows_own_scripts,
     how_to_allow,
+    how_to_allow_feature,
     no_own_scripts,
 )
 from nanny_ops.protocol.drain import DrainSpec
@@ -137,7 +138,7 @@ class Policy:
 
     def refuses_rehearsals(self) -> str:
         """Return why no guest may be cloned for a rehearsal; empty if that is allowed."""
-        how = "Its owner can allow them with 'nanny-agent join --rehearsals'."
+        how = how_to_allow_feature("rehearsals")
         return "" if self.rehearsals else f"The local policy does not allow rehearsals. {how}"
 
     def refuses_drain(self, spec: DrainSpec, now: datetime) -> str:
@@ -234,6 +235,9 @@ def _sorted(words: Collection[str] | None) -> list[str] | None:
 
 
 def _no_operation(operation: str) -> str:
+    if operation == RELEASE_UPGRADE:
+        how = how_to_allow_feature("release-upgrades")
+        return f"The local policy does not allow orders of the kind {operation}. {how}"
     return f"The local policy does not allow orders of the kind {operation}; only the owner can allow them."
 
 

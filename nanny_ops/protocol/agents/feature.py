@@ -70,6 +70,8 @@ RELEASE_UPGRADE = "release-upgrade"
 IMAGES = "images"
 #: Tries a patch or a release upgrade on a clone first.
 REHEARSAL = "rehearsal"
+#: Knows ``own_scripts`` in its policy, and has the commands ``allow`` and ``withdraw``.
+STRICT_POLICY = "strict-policy"
 
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
@@ -97,6 +99,7 @@ FEATURES: dict[str, str] = {
     RELEASE_UPGRADE: "release upgrades",
     IMAGES: "update_images, which other agents ignore",
     QUESTIONS: "nothing; changes are reported sooner",
+    STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
     JOIN: "nothing; the first checks for updates start at once",
 }
 
@@ -123,4 +126,5 @@ ANNOUNCED: tuple[str, ...] = (
     RELEASE_UPGRADE,
     IMAGES,
     RESTART_ALSO,
+    STRICT_POLICY,
 )

@@ -14,10 +14,6 @@ ALLOWANCES: dict[Allowance, str] = {
     "guests": "Patch guests: also patch, reboot and roll back guests; the node itself is not changed",
     "node": "Also maintain the node: patch and reboot it, and move its guests away for that",
 }
-#: The variable that has the command's enrollment token; arguments would show it to every user of the node.
-TOKEN_VARIABLE = "NANNY_JOIN_TOKEN"  # noqa: S105  a name, not a secret
-#: Where a node keeps the line's script. Only root can write there, so nobody can change it after it was verified.
-SCRIPT_FILE = "/run/nanny-join.sh"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -32,11 +28,19 @@ class JoinRequest:
 
 @dataclass(frozen=True, kw_only=True)
 class JoinLine:
-    """A command for root's shell on a node; it holds the enrolment token ``token_id`` until ``expires_at``."""
+    """A command for root's shell on a node; it holds the enrolment token ``token_id`` until ``expires_at``.
+
+    A node that has no policy yet gets the strict form from it.
+    """
 
     line: str
     token_id: str
     expires_at: str
+    #: What the line holds, for a node that gets its package elsewhere: the token, and the control plane's address.
+    token: str = ""
+    url: str = ""
+    #: The control plane's CA in PEM; empty if the node must know the issuer of its certificate.
+    authority: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -20,9 +20,27 @@ JOB_PRIVILEGES = (
     "VM.PowerMgmt",
     "VM.Snapshot",
 )
-NO_IMAGES = "The local policy does not allow image updates. To allow them, add images = true to the policy file."
+#: What ``nanny-agent allow`` and ``withdraw`` switch.
+PolicyFeature = Literal["images", "rehearsals", "release-upgrades", "own-scripts", "own-scripts-on-host"]
+POLICY_FEATURES: dict[PolicyFeature, str] = {
+    "images": "update the images of Docker Compose projects",
+    "rehearsals": "try a patch on a clone of its container first",
+    "release-upgrades": "upgrade a guest to its next release",
+    "own-scripts": "run operators' scripts, hooks and command probes in guests",
+    "own-scripts-on-host": "run them on the host, as root",
+}
+#: The command that gives a node the strict form.
+MAKE_STRICT = "nanny-agent withdraw own-scripts"
 #: The entry of ``own_scripts`` that stands for all guests; the other one is ``host``.
 GUESTS = "guests"
+
+
+def how_to_allow_feature(feature: PolicyFeature) -> str:
+    """Return how the owner of a machine allows a feature."""
+    return f"To allow that, run 'nanny-agent allow {feature}' on the node."
+
+
+NO_IMAGES = f"The local policy does not allow image updates. {how_to_allow_feature('images')}"
 
 
 def allows_own_scripts(own_scripts: Collection[str] | None, target: str) -> bool:
@@ -41,6 +59,8 @@ def no_own_scripts(what: str, target: str, subject: str = "The local policy") ->
 
 def how_to_allow_order(kind: str, file: str) -> str:
     """Return how the owner of a machine allows a kind of order."""
+    if kind == "release-upgrade":
+        return how_to_allow_feature("release-upgrades")
     return f'Add "{kind}" to operations in {file or "its policy file"}.'
 
 
@@ -107,3 +127,23 @@ class PolicyReport:
     proxmox_error: Annotated[str, MaxLen(1024)] = ""
     #: The privileges for changes that the daemon's own token holds although it has a helper; null if not reported.
     surplus_privileges: Words | None = None
+
+
+def has_chosen_scripts(policy: PolicyReport) -> bool:
+    """Return whether the owner has decided whose scripts run: by ``own_scripts``, hashes or offline signatures."""
+    return policy.own_scripts is not None or policy.scripts is not None or policy.signatures == "offline"
+
+
+def describe_strictness(policy: PolicyReport) -> str:
+    """Return whether a policy is strict, and if not, what it lets run and how to change that."""
+    if policy.own_scripts == []:
+        return "The policy is strict: only the scripts that came with the agent run."
+    places = {GUESTS: "in guests", "host": "on the host"}
+    where = " and ".join(text for key, text in places.items() if allows_own_scripts(policy.own_scripts, key))
+    if policy.scripts is not None:
+        what = "the scripts that it lists may run"
+    elif policy.signatures == "offline":
+        what = "scripts with an offline signature may run"
+    else:
+        what = "the control plane may run any script as root"
+    return f"The policy is not strict: {what} {where}. '{MAKE_STRICT}' makes it strict."

@@ -9,6 +9,8 @@ from nanny_ops.protocol.text import text_file
 
 #: Maximum number of digits.
 MAX_NUMBER = 12
+#: The words for both positions of a switch.
+SWITCHES = {"true": True, "on": True, "false": False, "off": False}
 _PLACE = re.compile(r"at line (\d+)")
 #: Patterns of invalid lines and what to do about them; the first match is used.
 _ADVICE = (
@@ -44,11 +46,11 @@ def read(content: bytes, known: Collection[str]) -> dict[str, Any]:
 
 
 def unquoted(value: Any) -> Any:
-    """Convert a quoted number or boolean; return other values unchanged."""
+    """Convert a quoted number, or a word of :data:`SWITCHES`; return other values unchanged."""
     word = value.strip().lower() if isinstance(value, str) else ""
     if word.isascii() and word.isdecimal() and len(word) <= MAX_NUMBER:
         return int(word)
-    return {"true": True, "false": False}.get(word, value)
+    return SWITCHES.get(word, value)
 
 
 def _advice(text: str, error: str) -> str:

@@ -15,7 +15,7 @@ from nanny_ops.cli.node import status
 from nanny_ops.cli.operator.main import advice
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
-from tests.support.tree import PACKAGE
+from nanny_ops.protocol.agents import join_script
 
 HTML = {"content-type": "text/html"}
 LOGIN = b'<title>Sign in</title><input type="password">'
@@ -73,10 +73,38 @@ async def test_the_status_of_the_agent_names_it_and_fails(address: str, name: st
 
 @pytest.mark.parametrize("name", [name for name, other in OTHERS.items() if other[4]])
 def test_the_join_script_names_it(address: str, name: str, tmp_path: Path) -> None:
-    script = (PACKAGE / "control/agents/join.sh").read_text().replace("/var/cache", str(tmp_path))
-    for word, value in {"URL": f"{address}/{name}", "AUTHORITY": "", "PACKAGES": "'amd64 0'"}.items():
-        script = script.replace(f"@{word}@", value)
+    script = join_script.script(join_script.Address(f"{address}/{name}", ""), {"amd64": "0"})
+    script = script.replace("/var/cache", str(tmp_path))
     on_a_node = "id() { echo 0; }; dpkg() { echo amd64; }\n"
     environ = {"PATH": os.defpath, "NANNY_JOIN_TOKEN": "nsk_1"}
     done = subprocess.run(["sh", "-c", on_a_node + script], env=environ, capture_output=True, text=True, check=False)
     assert (done.returncode, OTHERS[name][4] in done.stderr, "secret" in done.stderr) == (1, True, False), done.stderr
+
+
+@pytest.mark.parametrize(("name", "said"), [("moved", "redirects"), ("login", "did NOT match"), ("basic", "401")])
+def test_the_join_line_runs_nothing_and_points_to_the_proxy(
+    address: str, name: str, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(join_script, "SCRIPT_FILE", str(tmp_path / "join.sh"))
+    line = join_script.line(join_script.Address(f"{address}/{name}", ""), "echo ours", "nsk_1", [])
+    argv = ["sh", "-c", f"sh() {{ echo started; }}; {line} --yes"]
+    done = subprocess.run(argv, env={"PATH": os.defpath}, capture_output=True, text=True, check=False)
+    assert (done.returncode, said in done.stderr, "let /api pass" in done.stderr) == (1, True, True), done.stderr
+    assert ("started" in done.stdout, "secret" in done.stderr) == (False, False)
+
+
+@pytest.mark.parametrize(("knows_it", "passed"), [(True, "--strict --allow a b"), (False, "--allow a b")])
+def test_the_join_script_asks_no_older_package_for_the_strict_form(tmp_path: Path, knows_it: bool, passed: str) -> None:
+    agent = tmp_path / "python"
+    agent.write_text(f'#!/bin/sh\n[ "$3" = join ] || exit {int(not knows_it)}\nshift 11; echo "$@"\n')
+    (tmp_path / "dpkg-deb").write_text(f'#!/bin/sh\ninstall -D {agent} "$3/opt/nanny-agent/bin/python"\n')
+    (tmp_path / "dpkg-deb").chmod(0o755)
+    on_a_node = f"""
+        id() {{ echo 0; }}; dpkg() {{ echo amd64; }}; curl() {{ echo 200; : >"$work/head"; }}; sha256sum() {{ :; }}
+        mktemp() {{ command mktemp -d -p {tmp_path}; }}
+    """
+    script = on_a_node + join_script.script(join_script.Address("https://ops.invalid", ""), {"amd64": "0"})
+    environ = {"PATH": f"{tmp_path}:{os.defpath}", "NANNY_JOIN_TOKEN": "nsk_1"}
+    argv = ["sh", "-c", script, "sh", "--strict", "--allow", "a b"]
+    done = subprocess.run(argv, env=environ, capture_output=True, text=True, check=True)
+    assert (done.stdout.strip(), "too old for a strict policy" in done.stderr) == (passed, not knows_it)

@@ -7,6 +7,7 @@ import pytest
 from nanny_ops.control.settings import SETTINGS, Settings
 from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import SettingsError
+from nanny_ops.machine.trust import policy
 from tests.support.saved_file import SAVES
 
 
@@ -24,6 +25,9 @@ def test_flags_beat_the_environment_which_beats_the_file(tmp_path: Path) -> None
         ({"NANNY_PORT": "many"}, "Setting 'port'"),
         ({"NANNY_PORT": "70000"}, "Setting 'port'"),
         ({"NANNY_RATE_LIMITS": "maybe"}, "Setting 'rate_limits'"),
+        ({"NANNY_IMAGE_REGISTRIES": "registry.lan:5000"}, "begins with http:// or https://, such as https://registry"),
+        ({"NANNY_ADVISORY_PROXY": "proxy.lan:3128"}, "begins with http:// or https://, such as http://proxy"),
+        ({"NANNY_ADVISORY_PROXY": "http://me:pw@proxy.lan"}, "without credentials, such as http://proxy"),
         ({"NANNY_TLS_CERT": "/x"}, "must be set together"),
         ({"NANNY_SECRET_KEY_FILE": "/nowhere/key"}, "cannot read /nowhere/key"),
     ],
@@ -31,6 +35,15 @@ def test_flags_beat_the_environment_which_beats_the_file(tmp_path: Path) -> None
 def test_invalid_setting_is_named_in_the_error(environ: dict[str, str], said: str) -> None:
     with pytest.raises(SettingsError, match=said):
         load(environ, {})
+
+
+@pytest.mark.parametrize(("written", "value"), [("true", "on"), ('"On"', "on"), ('"false"', "off"), ('"off"', "off")])
+def test_settings_and_policies_take_the_same_words_for_a_switch(tmp_path: Path, written: str, value: str) -> None:
+    file = tmp_path / "file.toml"
+    file.write_text(f"image_checks = {written}")
+    assert load({}, {}, file).image_checks == value
+    file.write_text(f"images = {written}")
+    assert policy.load(str(file)).images == (value == "on")
 
 
 def test_a_typo_in_the_file_names_the_nearest(tmp_path: Path) -> None:

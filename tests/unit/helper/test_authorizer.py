@@ -309,7 +309,7 @@ def test_images_are_updated_and_removed_only_with_their_own_permission(tmp_path:
     doomed = Doomed(name="nanny-1", operation_id="op-1", images=["sha256:" + "0" * 64])
     prune = PruneJob(job_id="op-2", vmid=101, snapshots=[doomed], timeout_seconds=60)
     operations = 'operations = ["patch", "prune"]\n'
-    assert "images = true" in refused(make(tmp_path, operations), update)[1]
+    assert "nanny-agent allow images" in refused(make(tmp_path, operations), update)[1]
     assert make(tmp_path, operations).authorize(prune).snapshots == [replace(doomed, images=[])]
     allowing = make(tmp_path, f"{operations}images = true")
     assert (allowing.authorize(update).images, allowing.authorize(prune)) == (update.images, prune)

@@ -13,6 +13,8 @@ import pytest
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.installer import __main__ as installer
 from nanny_ops.installer import container, on_node
+from nanny_ops.installer.answer import Invitation
+from nanny_ops.installer.bundle import Package
 from nanny_ops.installer.container import NOTE, Plan
 from nanny_ops.installer.host import Host
 from nanny_ops.installer.options import Options
@@ -24,6 +26,7 @@ from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.node import GIB
 from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.machine.run import ProcessResult
+from nanny_ops.protocol.agents.join_script import Address
 from tests.unit.lab.pve.pretended import Asking, asking
 
 DEBIAN_12, DEBIAN_13 = (f"debian-{name}_amd64.tar.zst" for name in ("12-standard_12.12-1", "13-standard_13.1-2"))
@@ -211,7 +214,7 @@ def test_nothing_is_created_without_a_yes_or_without_quorum(lab: Lab) -> None:
 def test_a_failure_leaves_neither_container_nor_template(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     node, plan, own = Node(host_of(lab)), Plan(100, "local", "", Network("vmbr0")), lab.cluster.nodes["pve1"]
     own.appliances, own.downloads = OFFERED, False
-    with pytest.raises(MachineError, match=r"(?s)could be downloaded:\n +download failed.*--template"):
+    with pytest.raises(MachineError, match=r"(?s)could be downloaded:\n +\| download failed.*--template"):
         container.created(node, plan, Terminal(False)).__enter__()
     own.downloads = True
     monkeypatch.setattr(container, "BOOT_DEADLINE", 0.0)  # a simulated container has no systemd
@@ -232,7 +235,7 @@ def test_a_strict_umask_is_not_passed_on(monkeypatch: pytest.MonkeyPatch) -> Non
 
 @dataclass(frozen=True)
 class Upgraded(Host):
-    """A node with these files, whose control plane has an admin; it keeps the join lines that it is given."""
+    """A node with these files, whose control plane has an admin; it keeps the options of each join."""
 
     files: tuple[str, ...] = ()
     lines: list[str] = field(default_factory=list)
@@ -246,8 +249,8 @@ class Upgraded(Host):
     def files_in(self, directory: str) -> list[str]:
         return []
 
-    def follow(self, script: str, _show: object) -> bool:
-        self.lines.append(script)
+    def follow(self, script: str, _stdin: bytes, _show: object) -> bool:
+        self.lines.append(script.rpartition(" --cluster ")[2].strip())
         return True
 
 
@@ -268,8 +271,8 @@ def test_an_upgrade_neither_joins_nor_grants_unasked(
     node = Pretended(host, asking("8.4"))
     wanted = on_node._resume(node, 100, Options(Path(), email="you@example.com", **given), terminal)
     if not wanted.no_join:
-        on_node._join(node, "LINE", wanted, terminal)
-    assert host.lines == ([f"LINE {flags}"] if flags else [])
+        on_node._join(node, Invitation(Address("", ""), "", ""), Package("", b"", ""), wanted, terminal)
+    assert host.lines == ([flags] if flags else [])
 
 
 @pytest.mark.parametrize(("release", "for_machines"), [("8.4", "VM.Monitor"), ("9.2", "VM.GuestAgent.Unrestricted")])

@@ -22,9 +22,10 @@ pytestmark = pytest.mark.process
 SETTINGS = 'public_url = "https://192.0.2.50:8443"\nbackup_keep = 9\n'
 ADMINS = json.dumps([{"email": "you@example.com", "is_admin": True, "disabled": False}])
 BACKUP = json.dumps({"path": "backup"})
+CERTIFICATE = json.dumps({"names": [], "sha256": "0" * 64})
 #: The programs of a container. Its service migrates the data when it is restarted while it runs.
 PROGRAMS = {
-    "bin/nanny-ops": """test ! -e broken && echo '{"names": [], "sha256": ""}'""",
+    "bin/nanny-ops": f"test ! -e broken && echo '{CERTIFICATE}'",
     "bin/hostname": "echo 192.0.2.77",
     "bin/admin": f"case $1 in db) cp data/nanny-ops.db backup; echo '{BACKUP}' ;; user) echo '{ADMINS}' ;; esac",
     "bin/systemctl": "case $1 in stop) rm -f running ;; *start) touch running; echo new >data/nanny-ops.db ;; esac",

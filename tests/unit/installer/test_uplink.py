@@ -5,6 +5,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -63,7 +64,8 @@ class Installer:
             return Installed("1", "https://192.0.2.50:8443", wanted.email)
 
         self.monkeypatch.setattr(on_node, "Node", lambda _: Pretended(host, asked, answers=answers))
-        self.monkeypatch.setattr(bundle, "opened", lambda *_: nullcontext())
+        self.monkeypatch.setattr(bundle, "opened", lambda *_: nullcontext(Mock()))
+        self.monkeypatch.setattr(ControlPlane, "invite", lambda *_: None)
         self.monkeypatch.setattr(container, "start", lambda *_: None)
         self.monkeypatch.setattr(ControlPlane, "install", install)
         on_node.install(host, Options(Path(), yes=True, email="a@example.com", no_join=True, **given), Terminal(False))

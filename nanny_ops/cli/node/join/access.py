@@ -35,6 +35,7 @@ COMMENT = "nanny-ops; 'nanny-agent leave' removes it"
 #: The comment of a reader's token whose agent leaves backups and guest agents to its helper. It tells the joins of
 #: other nodes so, which can ask neither that agent nor, before they are registered, the control plane.
 ONLY_AUDITS = f"{COMMENT}; its agent only audits"
+POOL_COMMENT = "nanny-ops; only for the clones of rehearsals"
 #: Our roles, and the user for which each was made.
 ROLES = {FORMER_ROLE: READER, JOB_ROLE: WORKER, SOURCE_ROLE: WORKER, CLONE_ROLE: WORKER}
 
@@ -95,7 +96,7 @@ def plan_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
     """Yield the steps that let jobs clone any guest, and change and destroy only the guests of one pool."""
     if CLONE_POOL not in {row["poolid"] for row in api.get("pools")}:
         text = f"Create the pool {CLONE_POOL} for the clones of rehearsals"
-        yield _pveum(text, "pool", "add", CLONE_POOL, "--comment", "nanny-ops; only for the clones of rehearsals")
+        yield _pveum(text, "pool", "add", CLONE_POOL, "--comment", POOL_COMMENT)
     for role, privileges, purpose, path in (
         (SOURCE_ROLE, FOR_SOURCES, "making clones", "/"),
         (CLONE_ROLE, FOR_CLONES, "isolating and destroying clones", f"/pool/{CLONE_POOL}"),
@@ -103,6 +104,26 @@ def plan_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
         yield from _plan_role(present, role, privileges, purpose)
         if (path, WORKER, role) not in present.grants - present.narrow:
             yield _pveum(f"Give {WORKER} {role} on {path}", "acl", "modify", path, "--users", WORKER, "--roles", role)
+
+
+def plan_end_of_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
+    """Yield the steps that undo :func:`plan_rehearsals`; a role or a pool that somebody else uses stays."""
+    ours = {grant for grant in present.grants if grant[1] == WORKER and grant[2] in {SOURCE_ROLE, CLONE_ROLE}}
+    for path, user, role in sorted(ours):
+        text = f"Take the role {role} on {path} from {user}"
+        yield _pveum(text, "acl", "delete", path, "--users", user, "--roles", role)
+    for role in (SOURCE_ROLE, CLONE_ROLE):
+        yield from _plan_role_removal(present, role)
+    is_ours = any((row["poolid"], row.get("comment")) == (CLONE_POOL, POOL_COMMENT) for row in api.get("pools"))
+    if is_ours and not any(path == f"/pool/{CLONE_POOL}" for path, _, _ in present.grants - ours):
+        yield _pveum(f"Delete the pool {CLONE_POOL}", "pool", "delete", CLONE_POOL)
+
+
+def in_clone_pool(api: Pvesh) -> list[str]:
+    """Return what the pool of the clones holds, such as ``lxc/900101``. Raises ProxmoxError."""
+    if CLONE_POOL not in {row["poolid"] for row in api.get("pools")}:
+        return []
+    return sorted(str(member["id"]) for member in api.get(f"pools/{CLONE_POOL}").get("members", ()))
 
 
 def _plan_role(present: Present, role: str, privileges: tuple[str, ...], purpose: str) -> Iterator[Step]:

@@ -1,14 +1,18 @@
-"""The question of what a node allows, and the policy for each answer."""
+"""The question of what a node allows, the policy for each answer, and the steps that change a policy."""
 
+import difflib
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import partial
 from itertools import count
 from pathlib import Path
 
+from nanny_ops.cli.node.join import features, policy_file, toml_edit
 from nanny_ops.cli.node.join.step import Step, ask, read, write
-from nanny_ops.machine.trust import policy
+from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.protocol.agents.join import ALLOWANCES, Allowance
+from nanny_ops.protocol.agents.policy import PolicyFeature
+from nanny_ops.protocol.text import text_file
 
 #: Restarts of services, and the removal of our snapshots, are part of a patch run.
 _FOR_GUESTS = '"patch", "reboot", "restart", "prune", "investigation"'
@@ -18,7 +22,10 @@ RULES: dict[Allowance, str] = {
     "node": f'operations = [{_FOR_GUESTS}, "drain"]',
 }
 DEFAULT: Allowance = "guests"
-_REHEARSALS = "rehearsals = true\n"
+#: The line of the strict form.
+STRICT = "own_scripts = []"
+#: What ``nanny-agent allow`` and ``withdraw`` add to a policy, which does not make it an edited one.
+_OF_FEATURES = re.compile(r'(?m)^(images|rehearsals|own_scripts) = [^#\n]*\n|, "release-upgrade"')
 
 
 def policy_text(allowance: Allowance) -> str:
@@ -29,7 +36,8 @@ def policy_text(allowance: Allowance) -> str:
 
 def written_for(file: Path) -> Allowance | None:
     """Return the answer for which a policy was written; None if there is none, or somebody has edited it."""
-    return next((name for name in ALLOWANCES if policy_text(name) == read(file).removesuffix(_REHEARSALS)), None)
+    rest = _OF_FEATURES.sub("", read(file))
+    return next((name for name in ALLOWANCES if policy_text(name) == rest), None)
 
 
 def choose() -> Allowance:
@@ -43,22 +51,87 @@ def choose() -> Allowance:
     return answers[answer]
 
 
-def plan(file: Path, allowance: Allowance | None) -> Iterator[Step]:
-    """Yield the step that writes the policy, unless it is there; one that somebody has edited is kept beside it."""
-    if allowance is None or written_for(file) == allowance:
+def own_scripts_of(file: Path, *, strict: bool) -> frozenset[str] | None:
+    """Return the ``own_scripts`` that a node has after a join; ``strict`` counts only for a node without a policy."""
+    if not file.exists():
+        return frozenset() if strict else None
+    try:
+        return policy_file.load(file).own_scripts
+    except SettingsError:  # --allow replaces a faulty policy, which may have been meant to be strict
+        return frozenset() if strict or re.search("(?i)own.scripts", read(file)) else None
+
+
+def plan(file: Path, allowance: Allowance | None, *, strict: bool = False, rehearsals: bool = False) -> Iterator[Step]:
+    """Yield the steps that write the policy, unless it is there; one that somebody has edited is kept beside it."""
+    added: list[PolicyFeature] = ["rehearsals"] if rehearsals else []
+    if allowance is None or (written_for(file) == allowance and _is_readable(file)):
+        yield from plan_features(file, added, allow=True)
         return
     if file.exists() and written_for(file) is None:
         copy = next(path for number in count(1) if not (path := Path(f"{file}.old{number}")).exists())
         yield Step(f"Copy the present policy to {copy}", partial(write, copy, read(file), 0o644))
-    yield Step(f"Write the policy {file}: {ALLOWANCES[allowance]}", partial(write, file, policy_text(allowance), 0o644))
+    text, places = policy_text(allowance), own_scripts_of(file, strict=strict)
+    if places is not None:
+        text = toml_edit.with_value(text, "own_scripts", sorted(places))
+    text = features.changed(text, added, allow=True)
+    parts = [f"Write the policy {file}: {ALLOWANCES[allowance]}"]
+    if places == frozenset():
+        parts.append("it is strict, so only the scripts that came with the agent run")
+    if rehearsals:
+        parts.append("it allows rehearsals")
+    if lost := _lost_features(file, text):
+        parts.append(f"it no longer allows {', '.join(lost)}")
+    yield Step("; ".join(parts), partial(policy_file.replace, file, text))
 
 
-def plan_rehearsals(file: Path, *, is_rewritten: bool) -> Iterator[Step]:
-    """Yield the step that allows rehearsals in a policy, whose other lines stay."""
+def _is_readable(file: Path) -> bool:
+    try:
+        policy_file.load(file)
+    except SettingsError:
+        return False
+    return True
 
-    def allow() -> None:
-        others = re.sub(r"(?m)^[ \t]*rehearsals[ \t]*=.*\n?", "", read(file))
-        write(file, f"{others.rstrip()}\n{_REHEARSALS}", 0o644)
 
-    if is_rewritten or not policy.load(str(file)).rehearsals:
-        yield Step(f"Allow rehearsals in the policy {file}", allow)
+def _lost_features(file: Path, text: str) -> list[PolicyFeature]:
+    if not (file.exists() and _is_readable(file)):
+        return []
+    before, after = features.allowed_by(policy_file.load(file)), features.allowed_by(policy_file.parse(text))
+    return [name for name in before if before[name] and not after[name]]
+
+
+def plan_features(
+    file: Path, names: Collection[PolicyFeature], *, allow: bool, asks_agent: bool = False
+) -> Iterator[Step]:
+    """Yield the step that allows or withdraws features in a policy, whose other lines stay.
+
+    With ``asks_agent`` the installed agent must accept the result. Raises SettingsError.
+    """
+    policy_file.load(file)  # a faulty one is refused with its name
+    present = _content(file)
+    # Without a file a node only reports, whereas an empty one allows all patches.
+    before = policy_text("report") if present is None else text_file.decode(present)
+    text = features.changed(before, names, allow=allow)
+    if text == before:
+        return
+    policy_file.parse(text)
+    if asks_agent and (refusal := policy_file.refusal_by_agent(text)):
+        raise SettingsError(f"{refusal}\nUpgrade the installed agent first. Nothing was changed.")
+
+    def save() -> None:
+        if _content(file) != present:
+            raise MachineError("The file has been changed meanwhile.")
+        policy_file.replace(file, text)
+
+    verb = "Allow" if allow else "Withdraw"
+    lines = _difference("" if present is None else before, text)
+    yield Step(f"{verb} {', '.join(names)} in the policy {file}:{lines}", save)
+
+
+def _content(file: Path) -> bytes | None:
+    return file.read_bytes() if file.exists() else None
+
+
+def _difference(before: str, after: str) -> str:
+    """Return the lines that go and come, each after a line break."""
+    compared = difflib.ndiff(before.splitlines(), after.splitlines())
+    return "".join(f"\n      {line}" for line in compared if line.startswith(("-", "+")))

@@ -15,6 +15,8 @@ from nanny_ops.protocol.logic.package_list import plain
 CONNECT, DEADLINE = 15, 1800.0
 #: The exit code of ssh for its own failures.
 NO_CONNECTION = 255
+#: Shell conditions: a node has an agent, and one that has the command ``allow`` and knows the strict form.
+HAS_AGENT, KNOWS_ALLOW = "command -v nanny-agent >/dev/null", "nanny-agent allow --help >/dev/null 2>&1"
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ from nanny_ops.errors import MachineError
 
 PACKAGE, UNIT = "nanny-agent", "nanny-agent.service"
 HOME = Path("/opt/nanny-agent")
+PROGRAM = HOME / "bin/nanny-agent"
 CA_FILE = Path("/etc/nanny-ops/ca.pem")
 #: Never remove another package, and keep edited settings.
 _APT = ("apt-get", "--yes", "-o", "DPkg::Lock::Timeout=120", "-o", "DPkg::Options::=--force-confold")

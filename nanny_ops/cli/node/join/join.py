@@ -14,7 +14,16 @@ from pathlib import Path
 
 from nanny_ops.agent.app import LOCAL_PVE, Dependencies, proxmox_access
 from nanny_ops.agent.settings import CONFIG_ENV, CREDENTIAL, CREDENTIAL_STORE, DEFAULT_FILE, Settings
-from nanny_ops.cli.node.join import access, allowance, cluster, control_plane, first_updates, installation, step
+from nanny_ops.cli.node.join import (
+    access,
+    allowance,
+    cluster,
+    control_plane,
+    first_updates,
+    installation,
+    policy_file,
+    step,
+)
 from nanny_ops.cli.node.join.cluster import Cluster
 from nanny_ops.cli.node.join.step import Step
 from nanny_ops.cli.node.status import agent_id_of
@@ -26,7 +35,10 @@ from nanny_ops.machine.proxmox.pmxcfs import is_local
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.readings import host
 from nanny_ops.machine.trust import policy
-from nanny_ops.protocol.agents.join import SCRIPT_FILE, TOKEN_VARIABLE, Allowance, JoinProgress
+from nanny_ops.protocol.agents import join_script
+from nanny_ops.protocol.agents.join import Allowance, JoinProgress
+from nanny_ops.protocol.agents.join_script import SCRIPT_FILE, TOKEN_VARIABLE, Address
+from nanny_ops.protocol.agents.policy import describe_strictness, has_chosen_scripts
 from nanny_ops.protocol.pve.pve_access import READER, WORKER
 
 READ_TOKEN = CREDENTIAL_STORE / f"{CREDENTIAL}pve-token"
@@ -64,12 +76,12 @@ def join(settings: Settings, dependencies: Dependencies, options: argparse.Names
     """Show what is missing, ask, make it, and wait for the first updates. Raises SettingsError, MachineError."""
     require_root()
     joining = Joining(settings, dependencies, options, read_cluster(settings))
-    answer = joining.answer()
-    steps, name = joining.plan(answer), joining.cluster.node if joining.cluster else os.uname().nodename
+    answer, strict = joining.answer(), joining.is_strict()
+    steps, name = joining.plan(answer, strict=strict), joining.cluster.node if joining.cluster else os.uname().nodename
     others = joining.cluster.others if joining.cluster else []
     system = f" (Proxmox VE {joining.cluster.release})" if joining.cluster else ""
     step.show(f"To join {settings.url}, {name}{system} will:" if steps else f"{name} needs no change.", steps)
-    if answer is None:
+    if answer is None and not options.rehearsals:
         print(f"The policy {joining.policy_file} stays as it is; --allow replaces it.")
     if others and options.cluster:
         print(f"Then the same is done over SSH on {', '.join(member.name for member in others)}.")
@@ -78,7 +90,8 @@ def join(settings: Settings, dependencies: Dependencies, options: argparse.Names
     if (steps or (others and options.cluster)) and not options.yes and not step.is_confirmed():
         return FAILED
     step.make(steps, GO_ON)
-    failed = joining.join_others(answer) if options.cluster else []
+    joining.warn_unless_strict()
+    failed = joining.join_others(answer, strict=strict) if options.cluster else []
     joined = [name, *(member.name for member in others if options.cluster and member.name not in failed)]
     is_healthy = options.wait <= 0 or joining.wait(joined if joining.cluster else [])
     verb = "has" if len(joined) == 1 else "have"
@@ -118,7 +131,19 @@ class Joining:
             return None
         return given or self.options.answer or allowance.choose()
 
-    def plan(self, answer: Allowance | None) -> list[Step]:
+    def is_strict(self) -> bool:
+        """Return whether nodes without a policy get the strict form: on request, as this node has it, or if it asks."""
+        if self.policy_file.exists():
+            return self.options.strict or allowance.own_scripts_of(self.policy_file, strict=False) == frozenset()
+        return self.options.strict or not (self.options.allow or self.options.answer)
+
+    def warn_unless_strict(self) -> None:
+        """Say so if the policy lets the control plane run any script, and its owner has not chosen that."""
+        reported = policy.report(policy_file.load(self.policy_file), str(self.policy_file))
+        if not has_chosen_scripts(reported):
+            print(describe_strictness(reported), flush=True)
+
+    def plan(self, answer: Allowance | None, *, strict: bool) -> list[Step]:
         """Return the steps; the agent is started last, so that an earlier failure leaves it as it was."""
         known = control_plane.progress(self.settings, self.dependencies)
         steps: list[Step] = []
@@ -126,10 +151,7 @@ class Joining:
             print("The agent was installed from a wheelhouse, and stays at its version.")
         elif self.options.package:
             steps += installation.plan_package(self.options.package)
-        rules = list(allowance.plan(self.policy_file, answer))
-        steps += [*self._access(), *rules]
-        if self.options.rehearsals:
-            steps += allowance.plan_rehearsals(self.policy_file, is_rewritten=bool(rules))
+        steps += [*self._access(), *self._policy(answer, strict=strict)]
         steps += [] if known else [self._registration()]
         steps += self._settings()
         agent_id = agent_id_of(self.settings)
@@ -137,6 +159,15 @@ class Joining:
         if steps or has_problems or not installation.is_running():
             steps.append(Step("Start the agent, now and at each boot", installation.start))
         return steps
+
+    def _policy(self, answer: Allowance | None, *, strict: bool) -> Iterator[Step]:
+        if self._keeps_version:
+            if self.options.rehearsals and (refusal := policy_file.refusal_by_agent("rehearsals = true")):
+                raise SettingsError(f"{refusal}\nUpgrade the installed agent first. Nothing was changed.")
+            if strict and policy_file.refusal_by_agent(allowance.STRICT):
+                print("That version does not know the strict form; upgrade the agent first.")
+                strict = False
+        return allowance.plan(self.policy_file, answer, strict=strict, rehearsals=self.options.rehearsals)
 
     def _access(self) -> list[Step]:
         if self.cluster is None:
@@ -180,7 +211,7 @@ class Joining:
         former = f"; it replaces the identity {agent_id_of(settings)}" if settings.token_path.exists() else ""
         # The installed program registers, with the address as an option: the settings change only after a success.
         place = ("--url", settings.url, "--ca-file", settings.ca_file, "--helper-socket", HELPER_SOCKET)
-        words = (str(installation.HOME / "bin/nanny-agent"), "register", "--force", "--pin-sha256", "", *place)
+        words = (str(installation.PROGRAM), "register", "--force", "--pin-sha256", "", *place)
         register = partial(step.must, *words, more={"NANNY_AGENT_ENROLLMENT_TOKEN": token})
         return Step(f"Register at {settings.url}, and trust its key for scripts{former}", register)
 
@@ -194,11 +225,8 @@ class Joining:
         file = Path(self.options.config or os.environ.get(CONFIG_ENV) or DEFAULT_FILE)
         yield from installation.plan_settings(file, wanted)
 
-    def join_others(self, answer: Allowance | None) -> list[str]:
-        """Repeat this on the other nodes, and return those on which it has failed.
-
-        Each fetches and verifies the package itself. Token and script reach it on standard input.
-        """
+    def join_others(self, answer: Allowance | None, *, strict: bool) -> list[str]:
+        """Repeat this on the other nodes, and return those on which it has failed."""
         if self.cluster is None:
             return []
         # Without --auditor-only, an agent of an earlier release would give the shared reader its former role again.
@@ -207,13 +235,22 @@ class Joining:
             words += ["--allow" if self.options.allow else "--answer", answer]
         if self.options.rehearsals:
             words.append("--rehearsals")
-        again = shlex.join(["nanny-agent", "join", *words])
-        command, stdin = f"if command -v nanny-agent >/dev/null; then {again}; else {NO_AGENT}; fi", b""
-        if self.options.script:
-            receive = f"read -r {TOKEN_VARIABLE} && export {TOKEN_VARIABLE} && cat >{SCRIPT_FILE}"
-            command = f"{receive} && {shlex.join(['sh', SCRIPT_FILE, *words])}"
-            stdin = f"{os.environ.get(TOKEN_VARIABLE, '')}\n".encode() + Path(self.options.script).read_bytes()
+        command, stdin = self._on_other_node(words, strict=strict)
         return cluster.run_on(self.cluster.others, self.settings.pmxcfs_root, command, stdin)
+
+    def _on_other_node(self, words: list[str], *, strict: bool) -> tuple[str, bytes]:
+        """Return the shell command for another node, and its standard input, by which it gets the token."""
+        token, in_full = os.environ.get(TOKEN_VARIABLE, ""), [*words, "--strict"] if strict else words
+        if self.options.script:  # with which it fetches and verifies the package of its own architecture
+            receive = f"read -r {TOKEN_VARIABLE} && export {TOKEN_VARIABLE} && cat >{SCRIPT_FILE}"
+            command = f"{receive} && {shlex.join(['sh', SCRIPT_FILE, *in_full])}"
+            return command, f"{token}\n".encode() + Path(self.options.script).read_bytes()
+        if self.options.package:
+            authority = step.read(Path(self.settings.ca_file)) if self.settings.ca_file else ""
+            package = Path(self.options.package).read_bytes()
+            return join_script.with_package(Address(self.settings.url, authority), token, package, in_full)
+        new, old = (shlex.join(["nanny-agent", "join", *given]) for given in (in_full, words))
+        return f"if {cluster.KNOWS_ALLOW}; then {new}; elif {cluster.HAS_AGENT}; then {old}; else {NO_AGENT}; fi", b""
 
     def wait(self, nodes: list[str]) -> bool:
         """Show the first updates, and return whether this agent and those of the nodes are healthy."""

@@ -16,7 +16,7 @@ from nanny_ops.errors import MachineError, NannyError
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 
 GO_ON = "Remove the cause and run 'nanny-agent leave' again, which goes on from there."
-REMOTE = "if command -v nanny-agent >/dev/null; then nanny-agent leave --yes; else echo It has no agent.; fi"
+REMOTE = f"if {cluster.HAS_AGENT}; then nanny-agent leave --yes; else echo It has no agent.; fi"
 
 
 def leave(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:

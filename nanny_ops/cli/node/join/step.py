@@ -4,6 +4,7 @@ Steps are planned from the present state, so a command that is repeated makes on
 """
 
 import os
+import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -12,7 +13,7 @@ from pathlib import Path
 from nanny_ops.errors import MachineError, NannyError, SettingsError
 from nanny_ops.machine.run import run
 from nanny_ops.machine.system import atomic_file
-from nanny_ops.protocol.agents.join import TOKEN_VARIABLE
+from nanny_ops.protocol.agents.join_script import TOKEN_VARIABLE
 from nanny_ops.protocol.logic.package_list import plain
 
 #: Seconds for a program; apt may wait two minutes for its lock.
@@ -110,4 +111,5 @@ def make(steps: Sequence[Step], advice: str) -> None:
         except KeyboardInterrupt:
             print(f"\nStopped at this step: {step.text}\n{advice}", file=sys.stderr)
             raise
-        print(f"[{number + 1}/{len(steps)}] {step.text.partition(';')[0].partition(': ')[0]}", flush=True)
+        summary = re.split(r";|:\s", step.text, maxsplit=1)[0]
+        print(f"[{number + 1}/{len(steps)}] {summary}", flush=True)

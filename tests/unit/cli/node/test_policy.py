@@ -55,6 +55,19 @@ def test_policy_show_reports_whether_changes_are_allowed_and_until_when(
     assert "mon-fri 22:00-05:00 (UTC)" in shown
 
 
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        (None, "not strict: the control plane may run any script as root in guests and on the host"),
+        ('signatures = "offline"', "not strict: scripts with an offline signature may run"),
+        ("own_scripts = []", "The policy is strict"),
+    ],
+)
+def test_policy_show_says_whether_it_is_strict(tmp_path: Path, capsys: Any, text: str | None, said: str) -> None:
+    shown, found = show(tmp_path, capsys, text)
+    assert (said in shown, found["strict"]) == (True, text == "own_scripts = []")
+
+
 POLICY = 'targets = ["host", 101]\noperations = ["patch", "reboot"]\ntimes = ["sat"]\ntime_zone = "UTC"\n'
 
 

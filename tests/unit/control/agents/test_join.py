@@ -11,6 +11,8 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.admin import certificate as admin_certificate
+from nanny_ops.installer import answer
+from nanny_ops.protocol.agents import join_script
 from tests.support.operator_client import sign_in_as, submit
 
 URL = "https://ops.example.com:8443"
@@ -40,9 +42,16 @@ def test_join_command_pins_the_script_ca_and_package(fleet: TestClient, authorit
     assert hashlib.sha256(script.encode()).hexdigest() in line
     assert (authority in script, f"amd64 {hashlib.sha256(PACKAGE).hexdigest()}" in script) == (True, True)
     assert re.fullmatch(
-        r"curl -fsSko \S+ https://\S+/script && .* && \w+=nsk_\S+ sh \S+ --allow guests --cluster", line
+        r"curl -fsSko \S+ https://\S+/script .* && \w+=nsk_\S+ sh \S+ --strict --allow guests --cluster", line
     )
     assert (line.count("nsk_"), "nsk_" in script) == (1, False)
+
+
+def test_the_installer_arrives_at_the_same_line(fleet: TestClient, authority: str) -> None:
+    invitation = answer.invitation(fleet.post("/api/join", json={"cluster": True}).text)
+    script = join_script.script(invitation.address, {"amd64": hashlib.sha256(PACKAGE).hexdigest()})
+    assert invitation.address == join_script.Address(URL, authority)
+    assert join_script.line(invitation.address, script, invitation.token, ["--cluster"]) == invitation.line
 
 
 @pytest.mark.usefixtures("authority")
@@ -94,7 +103,7 @@ def test_join_command_is_refused_when_it_could_not_work(fleet: TestClient, value
 @pytest.mark.usefixtures("authority")
 def test_console_shows_the_join_command_to_operators(console: TestClient, fleet: TestClient) -> None:
     page = submit(console, "/console/join", "/console/join", allow="node", cluster="true").text
-    assert re.search(r">curl -fsSko .* --allow node --cluster</pre>", html.unescape(page))
+    assert re.search(r">curl -fsSko .* --strict --allow node --cluster</pre>", html.unescape(page))
     assert submit(sign_in_as(fleet, "viewer"), "/console/join", "/console/join").status_code == 403
 
 

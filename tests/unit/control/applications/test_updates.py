@@ -139,7 +139,7 @@ def test_replaced_images_are_removed_with_their_snapshot_and_not_before(site: Si
     assert [item.images for item in order.request_as(PruneSpec).snapshots] == [[image_id(ONE)]]
 
 
-@pytest.mark.parametrize("cause", ["too old", "images = true"])
+@pytest.mark.parametrize("cause", ["too old", "nanny-agent allow images"])
 def test_an_agent_that_may_not_update_images_still_patches_packages(site: Site, cause: str) -> None:
     site.check()
     hold(site, "image:other")

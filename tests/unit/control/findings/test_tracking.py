@@ -7,13 +7,15 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from sqlalchemy import delete, select
+from sqlalchemy import delete, select, update
 
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies
 from nanny_ops.control.assistant import fleet_checks
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.fleet_watch import FleetWatch
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.db.tables.core import events
+from nanny_ops.control.db.tables.core import agents, events
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.findings import finding_service, tracking
@@ -23,6 +25,8 @@ from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden
+from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.finding import TOPICS
 from tests.unit.control.assistant.site import TEAM, Site
 
 SIGHTING = Sighting("no_backup", "cluster", "guest-1", "web (101)", "/console/guests/guest-1", "It has no backup.")
@@ -68,6 +72,25 @@ async def test_the_timer_finds_each_kind_and_resolves_what_is_gone(site: Site) -
     site.database.write_now(lambda tx: tx.connection.execute(delete(guests).filter_by(name="web2")))
     await FleetWatch(site.database, site.settings, lambda: site.now).tick()
     assert {item.name for item in listed(site, "resolved")} == {"web2 (102)"}
+
+
+def test_nodes_whose_owners_have_not_chosen_their_scripts_share_one_finding(site: Site) -> None:
+    def report(**reported: PolicyReport) -> list[str | None]:
+        for key, policy in reported.items():
+            site.database.write_now(
+                partial(policies.ingest, agent=HostAgent(key, TEAM, key), report=policy, now=site.now)
+            )
+        found = site.view(lambda view: list(fleet_checks.run(view, TEAM)))
+        return [item.detail for item in found if item.kind == "not_strict"]
+
+    assert report(pve1=PolicyReport(own_scripts=[])) == [None], "the others have not reported yet"
+    site.database.write_now(lambda tx: tx.connection.execute(update(agents).filter_by(id="pve3").values(features=[])))
+    assert report(pve2=PolicyReport()) == [
+        "Whoever takes over the control plane can run code as root on pve2, pve3. Upgrade the agent first on pve3."
+    ]
+    assert report(pve2=PolicyReport(own_scripts=["host"]), pve3=PolicyReport(scripts=[])) == [""]
+    assert report(pve3=PolicyReport(signatures="offline")) == [""]
+    assert TOPICS["not_strict"].advice.endswith("nanny-agent withdraw own-scripts --cluster")
 
 
 def test_findings_are_unknown_for_an_offline_fleet(site: Site) -> None:

@@ -65,7 +65,7 @@ def test_a_policy_that_allows_patches_does_not_allow_it(fleet: TestClient, monke
     monkeypatch.setattr("nanny_ops.control.http.agent_query.TIMEOUT", 0)
     assert fleet.post("/api/agent-policy", json=vars(report(Policy(), "p"))).is_success
     assert "does not allow orders of the kind release-upgrade (p). Add" in refusal(fleet)
-    assert row(fleet)["obstacle"].endswith('does not allow upgrades. Add "release-upgrade" to operations in p.')
+    assert row(fleet)["obstacle"].endswith("run 'nanny-agent allow release-upgrades' on the node.")
 
 
 @pytest.mark.parametrize(

@@ -166,7 +166,7 @@ def test_a_missing_privilege_is_named(tmp_path: Path, role: str, privilege: str)
 def test_a_missing_pool_is_named(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
     node.state.pools.clear()
-    assert "nanny-agent join --rehearsals" in node.run().reason
+    assert "nanny-agent allow rehearsals" in node.run().reason
 
 
 def test_a_guest_of_ha_is_refused_only_where_the_copy_would_lock_it_for_long(tmp_path: Path) -> None:

@@ -2,9 +2,7 @@
 
 import argparse
 import os
-import re
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -21,7 +19,6 @@ from nanny_ops.lab.pve.state.access import Caller, Grant
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.join import JoinProgress
-from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.process
 NOTHING = Present({}, {}, set())
@@ -58,10 +55,9 @@ def test_users_roles_and_tokens_are_created_once_and_removed(lab: Lab, tmp_path:
     assert (set(lab.access.users), set(lab.access.custom), lab.access.grants) == before
 
 
-def test_the_documented_command_allows_destroying_only_the_guests_of_one_pool(
+def test_a_join_with_rehearsals_allows_destroying_only_the_guests_of_one_pool(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    (line,) = re.findall(r"^nanny-agent join (.*)$", (ROOT / "docs/release-upgrades.md").read_text(), re.MULTILINE)
     parser, file = argparse.ArgumentParser(), tmp_path / "policy.toml"
     add_options(parser, "join")
     parser.set_defaults(url="", ca_file="", config=str(tmp_path / "agent.toml"))
@@ -77,8 +73,10 @@ def test_the_documented_command_allows_destroying_only_the_guests_of_one_pool(
     (tmp_path / "agent.toml").write_text(f'url = "https://ops.example.com"\npolicy_file = "{file}"\n')
     settings = load({}, {"NANNY_AGENT_STATE_DIR": str(tmp_path), CONFIG_ENV: str(tmp_path / "agent.toml")})
     for more in (["--yes", "--wait", "0"], ["--dry-run"]):
-        assert join.join(settings, Mock(), parser.parse_args([*line.split(), *more])) == 0
-    assert ("pve1 needs no change" in capsys.readouterr().out, policy.load(str(file)).rehearsals) == (True, True)
+        assert join.join(settings, Mock(), parser.parse_args(["--rehearsals", *more])) == 0
+    said = capsys.readouterr().out
+    assert ("pve1 needs no change" in said, "stays as it is" in said) == (True, False)
+    assert (policy.load(str(file)).rehearsals, "The policy is not strict" in said) == (True, True)
     lab.cluster.pools["nanny-rehearsal"].vmids = {900_001}
     worker = Caller(lab.access, WORKER, lab.cluster.pool_of())
     assert worker.may("/vms/101", "VM.Clone")
@@ -87,16 +85,6 @@ def test_the_documented_command_allows_destroying_only_the_guests_of_one_pool(
     }
     removals = [one.text for one in access.plan_removal(access.read_present(Pvesh()), "pve1")]
     assert {"Delete the role NannyOpsClone", "Delete the role NannyOpsCloneSource"} <= set(removals)
-
-
-@pytest.mark.parametrize("text", [allowance.policy_text("guests"), 'rehearsals = false\ntargets = ["101"]'])
-def test_allowing_rehearsals_keeps_the_rest_of_a_policy(tmp_path: Path, text: str) -> None:
-    file = tmp_path / "policy.toml"
-    file.write_text(text)
-    before, answer = policy.load(str(file)), allowance.written_for(file)
-    step.make(list(allowance.plan_rehearsals(file, is_rewritten=False)), "")
-    assert (policy.load(str(file)), allowance.written_for(file)) == (replace(before, rehearsals=True), answer)
-    assert list(allowance.plan_rehearsals(file, is_rewritten=False)) == []
 
 
 def test_release_8_has_one_privilege_for_guest_agents() -> None:

@@ -1,12 +1,16 @@
 """The policies and settings that a join writes."""
 
+import argparse
 import re
 import tomllib
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from nanny_ops.cli.node.join import allowance, installation, step
+from nanny_ops.cli.node.join.join import Joining
+from nanny_ops.cli.node.join.options import add_options
 from nanny_ops.errors import SettingsError
 from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.join import Allowance
@@ -63,3 +67,58 @@ def test_settings_are_changed_in_place(tmp_path: Path, text: str) -> None:
     assert tomllib.loads(file.read_text()) == {"url": "https://new:8443", "ca_file": "/ca.pem", **kept}
     assert re.findall(r"# \w+", file.read_text()) == re.findall(r"# \w+", text)
     assert list(installation.plan_settings(file, wanted)) == []
+
+
+@pytest.mark.parametrize("answer", [None, "guests", "node"])
+@pytest.mark.parametrize("strict", [False, True])
+@pytest.mark.parametrize("rules", [allowance.policy_text("guests"), "targets = [101]\n"], ids=["written", "edited"])
+@pytest.mark.parametrize("key", ["", "own_scripts = []\n", 'own_scripts = ["guests"]\n'])
+def test_another_join_neither_widens_nor_narrows_own_scripts(
+    tmp_path: Path, key: str, rules: str, strict: bool, answer: Allowance | None
+) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(rules + key)
+    before = policy.load(str(file)).own_scripts
+    step.make(list(allowance.plan(file, answer, strict=strict)), "")
+    assert policy.load(str(file)).own_scripts == before
+
+
+def test_a_faulty_policy_that_may_have_been_strict_is_replaced_by_a_strict_one(tmp_path: Path) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(allowance.policy_text("guests") + "own_scripts = [\n")
+    step.make(list(allowance.plan(file, "guests")), "")
+    assert policy.load(str(file)).own_scripts == frozenset()
+
+
+def test_a_new_answer_names_the_features_that_it_ends(tmp_path: Path) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(allowance.policy_text("guests") + "images = true\n")
+    assert list(allowance.plan(file, "guests")) == []
+    assert [one.text.rpartition("; ")[2] for one in allowance.plan(file, "node")] == ["it no longer allows images"]
+
+
+@pytest.mark.parametrize(
+    ("words", "is_strict"),
+    [([], True), (["--strict", "--allow=guests"], True), (["--allow=guests"], False), (["--answer=guests"], False)],
+)
+def test_a_new_node_is_strict_unless_released_options_answer_for_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: list[str], is_strict: bool
+) -> None:
+    parser, file = argparse.ArgumentParser(), tmp_path / "policy.toml"
+    add_options(parser, "join")
+    monkeypatch.setattr(allowance, "choose", lambda: "guests")
+    joining = Joining(Mock(policy_file=str(file)), Mock(), parser.parse_args(words), None)
+    step.make(list(joining._policy(joining.answer(), strict=joining.is_strict())), "")
+    assert file.read_text() == allowance.policy_text("guests") + ("own_scripts = []\n" if is_strict else "")
+    assert joining.is_strict() == is_strict, "further nodes of its cluster follow it"
+
+
+def test_an_agent_that_stays_at_an_older_version_gets_a_policy_that_it_reads(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "policy.toml"
+    monkeypatch.setattr(installation, "is_from_wheelhouse", lambda: True)
+    monkeypatch.setattr(installation, "PROGRAM", Path("/bin/false"))
+    joining = Joining(Mock(policy_file=str(file)), Mock(), Mock(package="agent.deb", rehearsals=False), None)
+    step.make(list(joining._policy("guests", strict=True)), "")
+    assert (file.read_text(), "upgrade the agent" in capsys.readouterr().out) == (allowance.policy_text("guests"), True)

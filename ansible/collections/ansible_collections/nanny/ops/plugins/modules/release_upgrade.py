@@ -13,7 +13,7 @@ version_added: 0.2.0
 description:
   - Orders the upgrade from the agent of the guest's node, and waits until it has ended. The agent checks the guest,
     makes a snapshot, upgrades and reboots it, and rolls it back if it is not as healthy as before.
-  - The policy of the node must allow V(release-upgrade).
+  - The policy of the node must allow it, as after C(nanny-agent allow release-upgrades).
   - A guest that has Debian 13 already is not changed.
   - Check mode runs only the readiness check, which changes nothing, and fails if that would refuse the upgrade.
 author:

@@ -56,6 +56,8 @@ argument_specs:
           - The machine's policy, with the keys in C(docs/permissions.md).
           - If unset, the file is left unchanged; without a file, only read-only work is allowed. An empty dictionary
             allows all patches.
+          - "Give it C(own_scripts: []), so that only the scripts that came with the agent run; an agent before 0.4.0
+            does not start with that key. Without the key, a machine keeps the C(own_scripts) that it has."
         type: dict
       agent_trusted_keys:
         description: Lines of C(trusted-keys), the keys that must sign scripts.

@@ -18,6 +18,15 @@
     settings: "{{ agent_connection | combine(agent_authority, agent_pin, agent_settings) }}"
   notify: Restart the agent
 
+- name: Read the present policy
+  ansible.builtin.command:
+    argv: ["{{ agent_program }}", policy, --json]
+  register: agent_present_policy
+  changed_when: false # read-only
+  failed_when: false # a faulty policy is replaced, and in check mode the agent may be missing
+  check_mode: false
+  when: agent_policy is not none
+
 - name: Write the policy and the trusted keys
   ansible.builtin.copy:
     content: "{{ item.content }}"

@@ -19,12 +19,19 @@ agent_is_there: "{{ agent_installed.stdout.startswith('ii ') if agent_package el
 agent_from_here: "{{ ['.' | realpath, agent_package or agent_wheelhouse] | path_join }}"
 agent_file: "{{ agent_from_here if agent_from_here is file else agent_package or agent_wheelhouse }}"
 agent_template: settings.toml.j2
+# A play from before this key must not undo 'nanny-agent withdraw own-scripts'.
+agent_kept_policy: >-
+  {{ agent_present_policy.stdout | default('{}', true) | from_json
+     | dict2items | selectattr('key', 'eq', 'own_scripts') | rejectattr('value', 'none') | items2dict
+     if 'own_scripts' not in (agent_policy or {}) | map('lower') | map('replace', '-', '_') else {} }}
 agent_files:
   - path: /etc/nanny-ops/ca.pem
     content: "{{ agent_ca_certificate }}"
     wanted: "{{ agent_ca_certificate != '' }}"
   - path: /etc/nanny-ops/policy.toml
-    content: "{{ lookup('ansible.builtin.template', agent_template, template_vars={'settings': agent_policy or {}}) }}"
+    content: >-
+      {{ lookup('ansible.builtin.template', agent_template,
+                template_vars={'settings': agent_kept_policy | combine(agent_policy or {})}) }}
     wanted: "{{ agent_policy is not none }}"
   - path: /etc/nanny-ops/helper.toml
     content: >-

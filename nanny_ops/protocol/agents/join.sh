@@ -48,5 +48,15 @@ echo "$sha256  $work/agent.deb" | sha256sum --check --status ||
     fail "The package does not have the SHA-256 that the command stands for. Nothing was changed."
 
 dpkg-deb --extract "$work/agent.deb" "$work/root"
-"$work/root/opt/nanny-agent/bin/python" -I "$work/root/opt/nanny-agent/bin/nanny-agent" join \
-    --url "$url" --ca-file "$ca" --package "$work/agent.deb" --script "$0" "$@"
+agent() { "$work/root/opt/nanny-agent/bin/python" -I "$work/root/opt/nanny-agent/bin/nanny-agent" "$@"; }
+if ! agent allow --help >/dev/null 2>&1; then
+    for word; do
+        shift
+        if [ "$word" = --strict ]; then
+            echo "nanny-join: The control plane's package of the agent is too old for a strict policy." >&2
+        else
+            set -- "$@" "$word"
+        fi
+    done
+fi
+agent join --url "$url" --ca-file "$ca" --package "$work/agent.deb" --script "$0" "$@"

@@ -1,0 +1,57 @@
+"""The features that a node's owner allows or withdraws, and what each is in the policy."""
+
+from collections.abc import Collection
+
+from nanny_ops.cli.node.join import policy_file, toml_edit
+from nanny_ops.machine.trust.policy import HOST, Policy
+from nanny_ops.protocol.agents.policy import GUESTS, PolicyFeature
+from nanny_ops.protocol.release_upgrade import OPERATION
+
+
+def allowed_by(rules: Policy) -> dict[PolicyFeature, bool]:
+    """Return for each feature whether a policy allows it."""
+    return {
+        "images": rules.images,
+        "rehearsals": rules.rehearsals,
+        "release-upgrades": OPERATION in rules.operations,
+        "own-scripts": rules.own_scripts is None or GUESTS in rules.own_scripts,
+        "own-scripts-on-host": rules.allows_own_scripts(HOST),
+    }
+
+
+def changed(text: str, features: Collection[PolicyFeature], *, allow: bool) -> str:
+    """Return the text of a policy that allows some features, or does not. Raises SettingsError if it is faulty."""
+    rules = policy_file.parse(text)
+    missing = [name for name, is_allowed in allowed_by(rules).items() if name in features and is_allowed != allow]
+    for key in ("images", "rehearsals"):
+        if key in missing:
+            text = toml_edit.with_value(text, key, allow)
+    if "release-upgrades" in missing:
+        text = _with_list(text, "operations", rules.operations, rules.operations ^ {OPERATION})
+    if (places := _places(rules, features, allow=allow)) is not None:
+        text = _with_list(text, "own_scripts", rules.own_scripts or frozenset(), places)
+    return text
+
+
+def _places(rules: Policy, features: Collection[PolicyFeature], *, allow: bool) -> frozenset[str] | None:
+    """Return the new value of ``own_scripts``; None if the key is not to be written."""
+    in_guests, on_host = "own-scripts" in features, "own-scripts-on-host" in features
+    present = frozenset({GUESTS, HOST}) if rules.own_scripts is None else rules.own_scripts
+    if not allow:
+        if in_guests:
+            return frozenset()  # root on the host is root in its guests
+        return present - {HOST} if on_host else None
+    if on_host:
+        return present | ({GUESTS, HOST} if in_guests else {HOST})
+    # Without the key, writing it would either withdraw the host, or record a consent to it that nobody has given.
+    return present | {GUESTS} if in_guests and rules.own_scripts is not None else None
+
+
+def _with_list(text: str, key: str, present: frozenset[str], wanted: frozenset[str]) -> str:
+    if not toml_edit.has_key(text, key):
+        return toml_edit.with_value(text, key, sorted(wanted))
+    for entry in sorted(present - wanted):
+        text = toml_edit.without_entry(text, key, entry)
+    for entry in sorted(wanted - present):
+        text = toml_edit.with_entry(text, key, entry)
+    return text

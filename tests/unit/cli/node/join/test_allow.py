@@ -1,0 +1,217 @@
+"""``nanny-agent allow`` and ``withdraw`` change a policy as little as they can, and the rights of the lab's cluster."""
+
+import os
+import sys
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.cli.node import main as node
+from nanny_ops.cli.node.join import access, allow, allowance, cluster, features, installation, policy_file, step
+from nanny_ops.errors import MachineError
+from nanny_ops.lab.fleet import LabPlan
+from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.pve.state.access import Caller
+from nanny_ops.machine.proxmox.pvesh import Pvesh
+from nanny_ops.machine.trust import policy
+from nanny_ops.protocol.agents.policy import POLICY_FEATURES
+from nanny_ops.protocol.pve.pve_access import CLONE_POOL, WORKER
+
+EDITED = """\
+# images = true was too early
+Operations = [  # "release-upgrade" later
+  'patch',  # ] every night
+  "reboot"
+]
+targets = ["host", 101]
+"IMAGES" = "off"  # ask Ada
+own-scripts = []"""
+Run = Callable[..., tuple[int, str]]
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    return tmp_path / "policy.toml"
+
+
+@pytest.fixture
+def run(file: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Run:
+    monkeypatch.setattr(installation, "PROGRAM", file.with_name("installed"))
+    monkeypatch.setattr(allow, "read_cluster", lambda _settings: None)
+    monkeypatch.setattr(node, "_log_to_stderr", lambda _level: None)
+    file.with_name("agent.toml").write_text(f'policy_file = "{file}"\n')
+
+    def run_command(*words: str) -> tuple[int, str]:
+        code = node.main([*words, "--config", str(file.with_name("agent.toml"))])
+        return code, "".join(capsys.readouterr())
+
+    return run_command
+
+
+def program(path: Path, text: str) -> None:
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+
+
+def test_an_edited_policy_keeps_its_other_lines_its_comments_and_its_mode(run: Run, file: Path) -> None:
+    file.write_text(EDITED)
+    file.chmod(0o640)
+    assert run("allow", *POLICY_FEATURES, "--yes")[0] == 0
+    assert file.read_text().splitlines()[:-1] == [
+        "# images = true was too early",
+        'Operations = [  # "release-upgrade" later',
+        "  'patch',  # ] every night",
+        '  "reboot", "release-upgrade"',
+        "]",
+        'targets = ["host", 101]',
+        '"IMAGES" = true  # ask Ada',
+        'own-scripts = ["guests", "host"]',
+    ]
+    assert run("withdraw", *POLICY_FEATURES, "--yes")[0] == 0
+    assert file.read_text() == EDITED.replace('"off"', "false") + "\nrehearsals = false\n"
+    assert (file.stat().st_mode & 0o777, len(list(file.parent.glob(".policy*")))) == (0o640, 0)
+
+
+@pytest.mark.parametrize("feature", POLICY_FEATURES)
+@pytest.mark.parametrize(
+    "text",
+    [
+        "own_scripts = []",
+        f"{allowance.policy_text('guests')}{allowance.STRICT}\n",
+        "operations = [\n]\nown_scripts = [ # none\n]\nimages=false#no\n",
+        'operations = [ """patch""", ]\ntimes = ["sat"]\nown_scripts = []\n',
+    ],
+)
+def test_each_feature_is_allowed_and_withdrawn_alone_and_once(text: str, feature: str) -> None:
+    before = policy_file.parse(text)
+    allowed = features.changed(text, [feature], allow=True)
+    assert [name for name, is_on in features.allowed_by(policy_file.parse(allowed)).items() if is_on] == [feature]
+    assert features.changed(allowed, [feature], allow=True) == allowed
+    assert policy_file.parse(features.changed(allowed, [feature], allow=False)) == before
+    assert features.changed(text, [feature], allow=False) == text
+
+
+def test_an_entry_that_stands_twice_is_withdrawn() -> None:
+    text = 'operations = ["Release-Upgrade", "patch", " release-upgrade"]'
+    assert features.changed(text, ["release-upgrades"], allow=False) == 'operations = ["patch"]'
+
+
+@pytest.mark.parametrize(
+    ("words", "places"),
+    [
+        (["withdraw", "own-scripts"], set()),
+        (["withdraw", "own-scripts-on-host"], {"guests"}),
+        (["allow", "own-scripts"], None),
+        (["allow", "own-scripts-on-host"], {"guests", "host"}),
+        (["allow", "images"], None),
+    ],
+)
+def test_a_released_policy_is_narrowed_only_by_withdraw(
+    run: Run, file: Path, words: list[str], places: set[str] | None
+) -> None:
+    file.write_text(allowance.policy_text("guests"))
+    assert run(*words, "--yes")[0] == 0
+    assert (policy.load(str(file)).own_scripts, allowance.written_for(file)) == (places, "guests")
+
+
+def test_a_node_without_a_policy_still_only_reports(run: Run, file: Path) -> None:
+    assert ("needs no change" in run("withdraw", "images")[1], file.exists()) == (True, False)
+    assert "The policy is strict" in run("withdraw", "own-scripts", "--yes")[1]
+    assert policy.load(str(file)) == replace(policy.READING, own_scripts=frozenset())
+    assert "still allows no changes" in run("allow", "images", "--yes")[1]
+
+
+def test_the_change_is_shown_and_made_only_after_a_yes(run: Run, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    file.write_text("images = false\n")
+    code, said = run("allow", "Image")
+    assert (code, "- images = false\n      + images = true\n" in said, "give --yes" in said) == (2, True, True)
+    assert run("allow", "images", "--dry-run")[0] == 0
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    answers = iter(["", "y"])
+    monkeypatch.setattr("builtins.input", lambda _: next(answers))
+    assert (run("allow", "images")[0], file.read_text()) == (1, "images = false\n")
+    assert (run("allow", "images")[0], file.read_text()) == (0, "images = true\n")
+
+
+def test_without_a_feature_they_are_listed_and_an_unknown_one_is_refused(run: Run, file: Path) -> None:
+    file.write_text('images = "on"\nown_scripts = ["guests"]\n')
+    *rows, last = run("allow")[1].splitlines()
+    assert [row.split()[0] for row in rows if "not allowed" not in row] == ["images", "own-scripts"]
+    assert "not strict: the control plane may run any script as root in guests." in last
+    code, said = run("allow", "docker")
+    assert (code, "choose from images, rehearsals" in said) == (2, True)
+
+
+def test_no_policy_is_written_that_the_installed_agent_rejects(run: Run, file: Path) -> None:
+    file.write_text("targets = [101]\n")
+    program(installation.PROGRAM, '! grep own_scripts "$3" >&2')
+    code, said = run("withdraw", "own-scripts", "--yes")
+    assert (code, "Upgrade the installed agent first" in said, file.read_text()) == (2, True, "targets = [101]\n")
+    assert run("allow", "images", "--yes")[0] == 0
+
+
+def test_a_faulty_policy_is_left_alone(run: Run, file: Path) -> None:
+    file.write_text("imges = true\n")
+    code, said = run("allow", "images", "--yes")
+    assert (code, f"'imges' in {file}" in said, file.read_text()) == (2, True, "imges = true\n")
+
+
+def test_a_policy_from_windows_behind_a_link_is_changed(run: Run, file: Path) -> None:
+    file.with_name("real").write_bytes("# für uns\r\ntargets = [101]\r\n".encode("utf-16"))
+    file.symlink_to("real")
+    assert run("allow", "images", "--yes")[0] == 0
+    assert (file.is_symlink(), file.read_text()) == (True, "# für uns\ntargets = [101]\nimages = true\n")
+
+
+def test_an_edit_during_the_question_is_not_lost(file: Path) -> None:
+    file.write_text("")
+    steps = list(allowance.plan_features(file, ["images"], allow=True))
+    file.write_text("targets = [101]\n")
+    with pytest.raises(MachineError, match="changed meanwhile"):
+        step.make(steps, "")
+
+
+@pytest.fixture
+def lab(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
+    """A joined cluster; the other node is this machine with another policy, and ssh starts only its last argument."""
+    with Lab(LabPlan(nodes=2, guests=2, real=0, version="9.2"), tmp_path / "lab") as made:
+        program(tmp_path / "bin/ssh", 'for last; do :; done; exec sh -c "$last"')
+        agent = Path(sys.executable).with_name("nanny-agent")
+        program(tmp_path / "bin/nanny-agent", f'exec {agent} "$@" --config {tmp_path}/other.toml')
+        (tmp_path / "other.toml").write_text(f'policy_file = "{tmp_path}/other-policy.toml"\n')
+        monkeypatch.setenv("PATH", f"{tmp_path}/bin:{made.nodes[0].bin_dir}:{os.environ['PATH']}")
+        monkeypatch.setattr(allow, "read_cluster", lambda _settings: cluster.read(Pvesh()))
+        present = access.read_present(Pvesh())
+        token = access.plan_token(present, WORKER, "pve1", tmp_path / "token", lambda _: False)
+        step.make([*access.plan_users(present, "9.2"), *token], "")
+        yield made
+
+
+@pytest.mark.process
+def test_rehearsals_get_and_lose_their_rights_with_the_whole_cluster(run: Run, file: Path, lab: Lab) -> None:
+    before, other = (set(lab.access.custom), list(lab.access.grants)), file.with_name("other-policy.toml")
+    code, said = run("allow", "rehearsals", "--cluster")
+    assert (code, said.count("+ rehearsals = true"), "Create the pool" in said, other.exists()) == (2, 2, True, False)
+    assert run("allow", "rehearsals", "--cluster", "--yes")[0] == 0
+    assert [policy.load(str(one)).rehearsals for one in (file, other)] == [True, True]
+    lab.cluster.pools[CLONE_POOL].vmids = {102}
+    worker = Caller(lab.access, WORKER, lab.cluster.pool_of())
+    assert worker.may("/vms/101", "VM.Clone")
+    assert worker.privileges("/vms/102") - worker.privileges("/vms/101") == {
+        *("VM.Allocate", "VM.Config.Network", "VM.Config.Options")
+    }
+    assert "since all nodes share them" in run("withdraw", "rehearsals", "--yes")[1]
+    assert "/102. Run this again" in run("withdraw", "rehearsals", "--cluster", "--yes")[1]
+    assert [policy.load(str(one)).rehearsals for one in (file, other)] == [False, False]
+
+    lab.cluster.pools[CLONE_POOL].vmids = set()
+    program(file.with_name("bin") / "nanny-agent", "exit 2")
+    code, said = run("withdraw", "rehearsals", "--cluster", "--yes")
+    assert (code, "upgrade the agent first" in said, "Not done on pve2" in said) == (1, True, True)
+    assert CLONE_POOL in lab.cluster.pools
+    program(file.with_name("bin") / "nanny-agent", "exit 0")
+    assert run("withdraw", "rehearsals", "--cluster", "--yes")[0] == 0
+    assert (set(lab.access.custom), lab.access.grants, CLONE_POOL in lab.cluster.pools) == (*before, False)
