@@ -49,7 +49,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
             uplink.set_for_apt(plane.host, proxy)
             wanted = replace(wanted, proxy=proxy.for_advisories)
         installed = plane.install(files, wanted, terminal)
-    invitation = None
+    invitation: Invitation | None = None
     try:
         invitation = plane.invite(installed.admin)
         if not wanted.no_join and _belongs_elsewhere(host, plane, installed):
@@ -58,7 +58,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
             _join(node, invitation, package, wanted, terminal)
     finally:  # the password must be shown whatever becomes of the nodes
         _show(installed, vmid, planned, terminal)
-        if invitation:
+        if invitation is not None:
             introduction = "To join another node or cluster, run this as root there within an hour:"
             control_plane.show_join_line(invitation, package, terminal, introduction)
 
