@@ -1,0 +1,65 @@
+"""The blocks of commands in the manual's everyday pages, typed in their order against the app."""
+
+import re
+import shlex
+from collections.abc import Callable
+
+import pytest
+from fastapi.testclient import TestClient
+from sqlalchemy import update
+from typer.testing import CliRunner
+
+from nanny_ops.cli.operator.main import app
+from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.support import credential
+from nanny_ops.control.db.tables.proxmox import guests
+from tests.support.tree import ROOT
+
+Type = Callable[[str, str], list[str]]
+
+
+@pytest.fixture
+def typed(fleet: TestClient, order_command: object, monkeypatch: pytest.MonkeyPatch) -> Type:
+    """Return what types the commands of a section, answers yes, and returns what each has printed."""
+    del order_command
+    monkeypatch.setenv("NANNY_URL", "http://127.0.0.1")
+    monkeypatch.setenv("NANNY_TOKEN", "unused")
+    monkeypatch.setattr(credential, "Client", lambda *_, **__: order.connect())
+    tag = update(guests).where(guests.c.vmid == 100).values(tags="db;test;web")
+    fleet.app.state.control.database.write_now(lambda tx: tx.connection.execute(tag))
+
+    def run(page: str, heading: str) -> list[str]:
+        section = (ROOT / "docs" / page).read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
+        printed = []
+        for line in re.findall(r"(?m)^nanny-ops (.*)", "".join(re.findall(r"(?s)```sh\n(.*?)```", section))):
+            done = CliRunner().invoke(app, shlex.split(line, comments=True), input="y\n", prog_name="nanny-ops")
+            assert done.exit_code == 0, (line, done.output, done.exception)
+            printed.append(" ".join(done.output.split()))
+        return printed
+
+    return run
+
+
+def test_a_hold_is_added_listed_and_removed(typed: Type) -> None:
+    _, listed, _ = typed("patching.md", "Hold a package")
+    assert "frozen until the release" in listed
+    assert "postgresql" not in typed("after-a-failure.md", "2. See what is held back")[0]
+
+
+def test_the_preview_of_many_guests_places_no_order(typed: Type, fleet: TestClient) -> None:
+    (preview,) = typed("patching.md", "Patch many guests")
+    assert "web1" in preview
+    assert fleet.get("/api/orders").json()["items"] == []
+
+
+def test_a_shared_window_gets_a_blackout_and_a_careful_schedule(typed: Type, fleet: TestClient) -> None:
+    typed("schedules.md", "Windows and blackouts")
+    assert "Stocktaking" in fleet.get("/api/windows/saturday").text
+    policy = fleet.get("/api/schedules/web").json()["policy"]
+    assert (policy["mode"], policy["protect"]) == ("apply", "prefer-snapshot")
+
+
+def test_a_rollout_in_rings_is_planned_started_and_approved(typed: Type, fleet: TestClient) -> None:
+    assert len(typed("schedules.md", "Rings and approval")) == 3
+    (rollout,) = fleet.get("/api/rollouts").json()["items"]
+    assert (rollout["name"], len(rollout["approvals"])) == ("december", 1)
