@@ -9,7 +9,7 @@ from nanny_ops.protocol.pve.pve_access import CLONE_POOL, FOR_CLONES, FOR_JOBS, 
 
 
 def allow_clones(lab: Lab) -> None:
-    """Give the agent's token the privileges of the join command with ``--rehearsals``, and no others."""
+    """Give the agent's token the privileges of a join and ``nanny-agent allow rehearsals``, and no others."""
     for_jobs = privilege_names(lab.plan.version, (*FOR_JOBS, *FOR_SOURCES))
     lab.access.custom |= {"Job": frozenset(for_jobs), "Clone": frozenset(FOR_CLONES)}
     places = {"PVEAuditor": "/", "Job": "/", "Clone": f"/pool/{CLONE_POOL}"}

@@ -1,6 +1,7 @@
 """``nanny-agent allow`` and ``withdraw`` change a policy as little as they can, and the rights of the lab's cluster."""
 
 import os
+import re
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -18,6 +19,7 @@ from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.policy import POLICY_FEATURES
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL, WORKER
+from tests.support.tree import ROOT
 
 EDITED = """\
 # images = true was too early
@@ -193,9 +195,10 @@ def lab(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[L
 @pytest.mark.process
 def test_rehearsals_get_and_lose_their_rights_with_the_whole_cluster(run: Run, file: Path, lab: Lab) -> None:
     before, other = (set(lab.access.custom), list(lab.access.grants)), file.with_name("other-policy.toml")
-    code, said = run("allow", "rehearsals", "--cluster")
+    (documented,) = re.findall(r"(?m)^nanny-agent (allow .*)$", (ROOT / "docs/release-upgrades.md").read_text())
+    code, said = run(*documented.split(), "--cluster")
     assert (code, said.count("+ rehearsals = true"), "Create the pool" in said, other.exists()) == (2, 2, True, False)
-    assert run("allow", "rehearsals", "--cluster", "--yes")[0] == 0
+    assert run(*documented.split(), "--cluster", "--yes")[0] == 0
     assert [policy.load(str(one)).rehearsals for one in (file, other)] == [True, True]
     lab.cluster.pools[CLONE_POOL].vmids = {102}
     worker = Caller(lab.access, WORKER, lab.cluster.pool_of())
