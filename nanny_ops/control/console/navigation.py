@@ -1,10 +1,13 @@
 """The entries of the sidebar, and addresses that several features link to."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from ipaddress import ip_address
+from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 from nanny_ops.control.accounts.principal import Person, Role
+from nanny_ops.control.console.store import SEVERAL_NODES, SEVERAL_USERS
 
 
 @dataclass(frozen=True)
@@ -18,45 +21,71 @@ class Entry:
     role: Role = "viewer"
     #: Other addresses that belong to it.
     related: tuple[str, ...] = ()
+    #: The kind of order, or the other sign of the store, that unfolds it. Empty if every installation has such things.
+    used_by: str = ""
 
     def covers(self, path: str) -> bool:
         """Return whether a page belongs to this entry."""
         return path == self.url or (self.url != "/console" and path.startswith((f"{self.url}/", *self.related)))
 
 
+#: Those without a group are always shown; the others are folded away until they are in use.
 ENTRIES = (
     Entry("", "Overview", "/console", "overview"),
     Entry("", "Reports", "/console/reports", "log"),
-    Entry("", "Findings", "/console/findings", "warn"),
-    Entry("", "Chat", "/console/chat", "chat"),
-    Entry("Fleet", "Guests", "/console/guests", "lxc", related=("/console/snapshots",)),
-    Entry("Fleet", "Nodes", "/console/nodes", "node"),
-    Entry("Fleet", "Updates", "/console/updates", "download"),
-    Entry("Fleet", "Releases", "/console/release-upgrades", "rings"),
-    Entry("Fleet", "CVEs", "/console/cves", "bad", related=("/console/cve-targets", "/console/cve-report")),
+    Entry("", "Guests", "/console/guests", "lxc", related=("/console/snapshots",)),
+    Entry("", "Updates", "/console/updates", "download"),
+    Entry("", "CVEs", "/console/cves", "bad", related=("/console/cve-targets", "/console/cve-report")),
+    Entry("", "Schedules", "/console/schedules", "calendar", related=("/console/new-schedule",)),
+    Entry("", "Holds", "/console/holds", "lock"),
+    Entry("", "Notifications", "/console/notifications", "bell"),
+    Entry("Fleet", "Nodes", "/console/nodes", "node", used_by=SEVERAL_NODES),
+    Entry("Fleet", "Findings", "/console/findings", "warn"),
+    Entry("Fleet", "Release upgrades", "/console/release-upgrades", "rings", used_by="readiness"),
     Entry("Fleet", "Storage", "/console/storage", "storage"),
     Entry("Fleet", "Agents", "/console/agents", "agent", related=("/device", "/console/join")),
     Entry("Fleet", "Events", "/console/events", "event"),
     Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches",)),
-    Entry("Work", "Schedules", "/console/schedules", "calendar", related=("/console/new-schedule",)),
     Entry("Work", "Windows", "/console/windows", "busy", related=("/console/new-window",)),
-    Entry("Work", "Holds", "/console/holds", "lock"),
     Entry("Work", "Rollouts", "/console/rollouts", "rings"),
-    Entry("Work", "Maintenance", "/console/maintenances", "wrench", related=("/console/new-maintenance",)),
-    Entry("Work", "Investigations", "/console/investigations", "search"),
-    Entry("Work", "Playbooks", "/console/playbooks", "play", related=("/console/playbook-runs",)),
-    Entry("Administration", "Notifications", "/console/notifications", "bell"),
+    Entry(
+        "Work",
+        "Maintenance",
+        "/console/maintenances",
+        "wrench",
+        related=("/console/new-maintenance",),
+        used_by="maintenance",
+    ),
+    Entry("Work", "Investigations", "/console/investigations", "search", used_by="investigation"),
+    Entry("Work", "Chat", "/console/chat", "chat", used_by="run"),
+    Entry("Work", "Playbooks", "/console/playbooks", "play", related=("/console/playbook-runs",), used_by="playbook"),
     Entry("Administration", "Scripts", "/console/scripts", "script"),
     Entry("Administration", "Tokens", "/console/tokens", "key"),
-    Entry("Administration", "Users", "/console/users", "user", "admin"),
+    Entry("Administration", "Users", "/console/users", "user", "admin", used_by=SEVERAL_USERS),
     Entry("Administration", "Settings", "/console/settings", "settings", "admin"),
     Entry("Administration", "Audit log", "/console/audit", "log", "admin"),
 )
+#: The kinds of orders that unfold an entry.
+KINDS = sorted({entry.used_by for entry in ENTRIES} - {"", SEVERAL_NODES, SEVERAL_USERS})
+
+
+class Menu(NamedTuple):
+    """The entries that are shown, and those below "More"."""
+
+    shown: list[Entry]
+    folded: list[Entry]
 
 
 def entries_for(person: Person) -> list[Entry]:
     """Return the entries that a person may open."""
     return [entry for entry in ENTRIES if person.teams_as(entry.role)]
+
+
+def menu_for(person: Person, in_use: Collection[str]) -> Menu:
+    """Return a person's menu; ``in_use`` is the result of the store."""
+    entries = entries_for(person)
+    shown = [entry for entry in entries if not entry.group or entry.used_by in in_use]
+    return Menu(shown, [entry for entry in entries if entry not in shown])
 
 
 def manual_url(name: str) -> str:

@@ -14,6 +14,8 @@ from fastapi.routing import APIRoute
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.console import navigation
+from nanny_ops.control.console import store as console_store
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.asset import HEADERS
 from nanny_ops.control.console.form import FormState, parse
@@ -62,6 +64,10 @@ async def visit_of(request: Request) -> Visit:
     if (team := request.cookies.get(TEAM_COOKIE, "")) in caller.teams:
         caller = caller.within(team)
     request.state.visitor = caller
+    if request.method == "GET" and "text/html" in request.headers.get("accept", ""):  # nothing else shows the menu
+        request.state.in_use = await control.database.read(
+            lambda tx: console_store.in_use(tx, caller.teams, navigation.KINDS)
+        )
     return Visit(request, caller, control, control.clock())
 
 

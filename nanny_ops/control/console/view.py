@@ -42,6 +42,8 @@ class View:
         self.theme = request.cookies.get(THEME_COOKIE, "system")
         self.zone = zone_of(request)
         self.notice = _read_notice(request)
+        #: What unfolds entries of the menu.
+        self.in_use: frozenset[str] = getattr(request.state, "in_use", frozenset())
         #: The address that shows this page again; the answer to a form has none.
         self.source = address_of(request) if request.method == "GET" else ""
         #: The page that shows an error of one of its forms.
@@ -132,6 +134,6 @@ TEMPLATES.filters.update(
     release=units.release,
     size=units.size,
 )
-TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, navigation=navigation.entries_for, version=__version__)
+TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, menu_for=navigation.menu_for, version=__version__)
 TEMPLATES.globals.update(node_url=navigation.node_url, terms=terms)
 TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

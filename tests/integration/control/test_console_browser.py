@@ -189,8 +189,10 @@ def test_signing_out_on_a_phone_empties_the_other_tab(plane: Server, open_consol
     page.set_viewport_size(PHONE)
     page.goto("/console/search")
     page.get_by_label("Menu", exact=True).click()
+    expect(page.get_by_label("Main").get_by_text("Storage")).to_be_hidden()
+    page.get_by_label("Main").get_by_text("More").press("Enter")
     with page.expect_navigation():
-        page.get_by_label("Main").get_by_text("Nodes").click()
+        page.get_by_label("Main").get_by_text("Storage").click()
     page.get_by_label("Account menu").click()
     page.get_by_role("button", name="Sign out").click()
     expect(other.locator("h1")).to_have_text("Sign in")
