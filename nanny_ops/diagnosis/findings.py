@@ -44,14 +44,14 @@ class Findings:
         """Return the answer, with the traces of the history as further evidence."""
         traces = [trace for step in history for trace in step.ebpf_results]
         failed = [(f"trace {printable(trace.name)}", trace.error or "failed") for trace in traces if not trace.success]
-        healthy = self._healthy()
+        healthy, gaps = self._healthy(), [*self.gaps, *self._inconclusive(), *failed]
         answer = self._found() if self.causes else self._nothing_found(len(healthy), partial)
         answer = replace(
             answer,
             ebpf_evidence="\n".join(printable(f"{trace.name}: {trace.summary}") for trace in traces if trace.success),
             healthy=healthy,
-            unchecked=_by_reason(self.gaps + failed),
-            unchecked_count=len(dict(self.gaps + failed)),
+            unchecked=_by_reason(gaps),
+            unchecked_count=len(dict(gaps)),
             partial=partial or answer.partial,
             leads=[self._as_lead(verdict) for verdict in self._leads()[:MAX_LEADS]],
         )
@@ -124,10 +124,20 @@ class Findings:
             confidence="Low" if partial or skipped > checked else "Medium",
         )
 
+    def _faulty(self) -> set[str]:
+        return {PROBES[v.rule.probe].subject for v in self.verdicts if v.margin >= 0 and not v.rule.harmless}
+
+    def _inconclusive(self) -> list[tuple[str, str]]:
+        """Return the subject and the description of each measure that is not normal, though no rule reports it."""
+        found = ((PROBES[name], row) for name, rows in self.measures.items() for row in rows)
+        unclear = [
+            (probe.subject, probe.render(probe.normal, row)) for probe, row in found if probe.is_inconclusive(row)
+        ]
+        return [(subject, text) for subject, text in unclear if subject not in self._faulty()]
+
     def _healthy(self) -> list[str]:
         """Describe each subject that was checked completely and matched no rule."""
-        excluded = {PROBES[v.rule.probe].subject for v in self.verdicts if v.margin >= 0 and not v.rule.harmless}
-        excluded |= dict(self.gaps).keys()
+        excluded = self._faulty() | dict([*self.gaps, *self._inconclusive()]).keys()
         lines: dict[str, list[str]] = {}
         for name, rows in self.measures.items():
             probe = PROBES[name]

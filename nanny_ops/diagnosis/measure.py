@@ -45,6 +45,8 @@ class Probe:
     absent: str = ""
     #: Subjects from which it takes its measures; unless they were read completely, it calls nothing normal.
     relies_on: tuple[str, ...] = ()
+    #: Whether a measure shows neither a fault nor health; unless a rule matches, it is listed as not checked.
+    is_inconclusive: Callable[[Values], bool] = lambda _: False
 
     @functools.cached_property
     def fields(self) -> dict[str, str]:

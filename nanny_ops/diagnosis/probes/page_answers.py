@@ -189,4 +189,13 @@ def _checked(survey: Survey, one: Judged) -> Check:
     return next((check for check in checks if check.fault), next((check for check in checks if check.facts), Check()))
 
 
-PROBES = (Probe("page_answer", "web pages", PageAnswer, page_answers, normal="{url} gives {answer}"),)
+PROBES = (
+    Probe(
+        "page_answer",
+        "web pages",
+        PageAnswer,
+        page_answers,
+        normal="{url} gives {answer}",
+        is_inconclusive=lambda row: row["kind"] == "silent",
+    ),
+)

@@ -40,7 +40,8 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
     said = [*_told(baseline.before, now, findings), *_logs(context, baseline.before, now, failing + neighbours)]
     said = in_order(said, failing)
     found = [one.evidence for one in said]
-    found += [_evidence(name, "status", unit.status(), "") for name in failing if (unit := now.find(name))]
+    statuses = {name: unit.status() for name in failing if (unit := now.find(name))}
+    found += [_evidence(name, "status", status, "") for name, status in statuses.items() if status]
     context.remember(evidence=found[:MAX_EVIDENCE])
     leads = trail(said, failing, neighbours)
     named = container_suspects.find(baseline, now, leads.units)

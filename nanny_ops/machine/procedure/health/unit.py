@@ -35,6 +35,8 @@ class Unit:
     result: str = "success"
     file_state: str = ""
     load: str = "loaded"
+    #: False for a service that is known only by its PID file, whose states above are mere defaults.
+    has_status: bool = True
     #: Automatic restarts since it was last started by an order, and failures that the journal has of 20 minutes.
     restarts: int = 0
     failures: int = 0
@@ -71,7 +73,9 @@ class Unit:
         return self.file_state == "enabled"
 
     def status(self) -> str:
-        """Return its state in the words of systemd."""
+        """Return its state in the words of systemd; empty if none was read."""
+        if not self.has_status:
+            return ""
         ended = f", result {self.result}, exit status {self.exit_status}" if self.result != "success" else ""
         return f"{self.active} ({self.sub}){ended}, {self.restarts} automatic restarts"
 
@@ -88,7 +92,7 @@ def parse(fields: Sequence[str]) -> Unit | None:
         case ["pidfile", path, pid, written]:
             folder, _, name = path.removesuffix(".pid").removeprefix("supervise-").rpartition("/")
             name = name if name.startswith(folder) else f"{folder}/{name}"  # as profile.sh names it
-            return Unit(name=name, pid=number(pid), started=number(written))
+            return Unit(name=name, pid=number(pid), started=number(written), has_status=False)
         case _:
             return None
 

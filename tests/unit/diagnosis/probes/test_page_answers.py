@@ -134,3 +134,9 @@ def test_no_server_is_called_inactive_if_systemd_does_not_answer() -> None:
     more = {"show --all": {"status": "timeout"}, "list-unit-files": "postgresql.service enabled"}
     visit = page(ONE, 500, "ERROR: connection to 127.0.0.1:5432 refused")
     assert "inactive" not in str(ask("The shop and its database fail", visit, more=more).diagnosis)
+
+
+def test_a_page_without_an_answer_is_not_called_normal() -> None:
+    diagnosis = ask("The website looks odd", page(ONE, 0)).diagnosis
+    assert [line for line in diagnosis.healthy if "no answer" in line] == []
+    assert "web pages: http://shop.test/ gives no answer" in diagnosis.unchecked
