@@ -2,12 +2,13 @@
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal, get_args
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.text.plural import counted
 
 #: Seconds that a check may take; it downloads the indexes of the next release.
 TIMEOUT = 1800
@@ -104,14 +105,20 @@ class ReadinessReport:
         name = "Proxmox VE" if self.distribution == "proxmox-ve" else self.distribution.title()
         return f"{name} {release}" if release else ""
 
+    def headline(self) -> str:
+        """Return the sentence of its state."""
+        return _SENTENCES[self.state].format(self.label(self.next_release) or "its next release")
+
     def describe(self) -> str:
-        """Return a sentence with its state and the names of its checks."""
-        goal = self.label(self.next_release)
-        parts = [f"{label}: {', '.join(names)}." for label, level in _LABELS.items() if (names := self.names(level))]
-        return " ".join([_SENTENCES[self.state].format(goal or "its next release"), *parts])
+        """Return its state, the sentence of its worst check, and the number of the others."""
+        if not self.checks:
+            return self.headline()
+        worst = min(self.checks, key=lambda check: get_args(Level).index(check.level))
+        others = len(self.checks) - 1
+        more = f" {counted(others, 'more check has', 'more checks have')} a finding." if others else ""
+        return f"{self.headline()} {worst.text}{more}"
 
 
-_LABELS: dict[str, Level] = {"Blockers": "blocker", "Not checked": "unknown", "Needs attention": "attention"}
 _SENTENCES: dict[State, str] = {
     "blocked": "It is not ready for {}.",
     "unknown": "Whether it is ready for {} is unknown.",

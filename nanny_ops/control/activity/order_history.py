@@ -20,6 +20,8 @@ from nanny_ops.protocol.order import Order
 #: Kinds of orders that concern machines.
 KINDS = (*get_args(Kind), "playbook", "rollout", "maintenance")
 
+_READINESS = {"blocked": "not ready", "attention": "needs attention"}
+
 
 @dataclass(frozen=True)
 class NamedOrder:
@@ -31,7 +33,8 @@ class NamedOrder:
     node: str
     guest_id: str
     author: str
-    #: Its outcome or else its status; for a rollout or maintenance that waits for a person, its state.
+    #: Its outcome or else its status; for a rollout or maintenance that waits for a person, its state; for a check
+    #: of readiness, what it has found.
     state: str
     #: Whether the ``parent_id`` of the order names a batch.
     in_batch: bool = False
@@ -69,6 +72,8 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         name = find(order.kind).title(order) or (guest.name if guest else target)
         guest_id = guest.id if guest else ""
         state = order.outcome or stopped.get(order.id, order.status)
+        if order.kind == "readiness" and (checked := (order.result or {}).get("readiness")):
+            state = _READINESS.get(checked["state"], checked["state"])
         author, in_batch = authors[order.created_by], bool(order.batch_id)
         named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch))
     return named

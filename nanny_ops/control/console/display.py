@@ -11,10 +11,10 @@ from nanny_ops.protocol.text.plural import counted
 
 _WORDS = {
     "ok": "ok success nothing_to_do completed done succeeded online quorate healthy active available up_to_date "
-    "supported approved ready",
+    "supported approved ready current",
     "busy": "pending delivered running in_progress open checking ordered queued waiting",
-    "warn": "warning blocked expired stale paused awaiting_approval ending forbidden limited",
-    "bad": "degraded failed offline no_quorum halted unreachable",
+    "warn": "warning blocked expired stale paused awaiting_approval ending forbidden limited needs_attention",
+    "bad": "degraded failed offline no_quorum halted unreachable not_ready",
     "unknown": "unknown",
     "plain": "cancelled",
 }

@@ -60,13 +60,13 @@ def of_simulation(facts: Facts, files: AptFiles, simulation: Simulation, move: M
         yield found("sources", "blocker", text, "Use a mirror of Debian that has it.")
         yield no_plan("The sources must be corrected first.")
     else:
-        yield no_plan("No repository answers.")
+        yield no_plan("No repository answers.", "Check again when 'apt update' works in the guest.")
 
 
-def no_plan(reason: str) -> Check:
+def no_plan(reason: str, remedy: str = "Resolve that, and check again.") -> Check:
     """Return the check for an upgrade that could not be simulated."""
     text = f"The upgrade could not be simulated. {reason}"
-    return found("plan", "unknown", text, "Check again when 'apt update' works in the guest.")
+    return found("plan", "unknown", text, remedy)
 
 
 def _repositories(simulation: Simulation, move: Move) -> Iterator[Check]:

@@ -65,7 +65,7 @@ def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
         assert result.exit_code == 0, (line, result.output)
         printed[line.removeprefix("nanny-ops ")] = result.output
     assert "Not checked: db1: It is not running." in printed["release-upgrade check"]
-    assert "Blockers: nesting." in printed["release-upgrade list --state blocked"]
+    assert "It lacks <b>nesting</b>." in printed["release-upgrade list --state blocked"]
     for text in ("Blocker: nesting", "Run 'pct set'.", "php8.2-fpm", "release-upgrade run 100 --override nesting"):
         assert text in printed["release-upgrade show web1"]
     assert "something to do: postgresql" in printed["release-upgrade run web1"]

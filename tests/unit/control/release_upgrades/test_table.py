@@ -16,7 +16,7 @@ def test_a_target_is_unknown_until_it_is_checked_and_the_worst_come_first(fleet:
     order_id = check(fleet)
     first, *others = fleet.get("/api/readiness").json()["items"]
     assert (first["name"], first["system"], first["order_id"]) == ("web1", "Debian 12", order_id)
-    assert first["summary"] == "It is not ready for Debian 13. Blockers: nesting. Needs attention: postgresql."
+    assert first["summary"] == "It is not ready for Debian 13. It lacks <b>nesting</b>. 1 more check has a finding."
     assert {"old", "base"}.isdisjoint(item["name"] for item in others), "neither gone guests nor templates"
     assert fleet.get("/api/readiness?state=blocked").json()["total"] == 1
 
@@ -96,3 +96,9 @@ def test_the_console_offers_no_upgrade_of_a_node_or_of_the_control_planes_guest(
     for key, reason in (("a1", "never upgrades a node"), ("guest-100", "control plane runs in this guest")):
         page = console.get(f"/console/release-upgrades/{key}").text
         assert (reason in page, "/upgrade" in page) == (True, False)
+
+
+def test_the_badge_of_a_check_is_the_readiness_that_it_found(fleet: TestClient, console: TestClient) -> None:
+    for path in ("/console/orders", f"/console/orders/{check(fleet)}"):
+        assert '<span class="badge dot bad">not ready</span>' in console.get(path).text
+    assert "not ready" in console.get("/console").text
