@@ -55,7 +55,7 @@ def with_second_ring(canary: Guest, trial: Trial, vmid: int, image: Path) -> Res
     with _once(lambda: canary.does("in_mid_update"), lambda: canary.does("move_tag")) as moved:
         done = site.command(*words, "--versions", "tested", "--watch", "--fail-on", "degraded")
     canary.record(" ".join(words), done)
-    trial.seconds, trial.note = time.monotonic() - began, "".join(done.stdout.splitlines()[-1:]) or done.stderr[-300:]
+    trial.seconds, trial.note = time.monotonic() - began, done.stdout[-300:] or done.stderr[-300:]
     if not moved.is_set():
         raise NotPlayedError(f"the canary never got its image; {trial.note}")
     works = second.does("is_updated") and second.does("within 20 works") and canary.does("works")

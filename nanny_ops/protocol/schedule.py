@@ -90,6 +90,10 @@ class Schedule(ScheduleRequest):
     warnings: list[str] | None = None
     #: Its next run in plain words; only in the answer to a request with dry, preview, time or careful.
     preview: list[str] | None = None
+    #: The lines of ``preview`` that are peculiar to it, without the steps that every careful patch has.
+    brief: list[str] | None = None
+    #: When it starts, in words such as ``every Saturday at 02:00``; empty from a control plane before 0.4.0.
+    rhythm: str = ""
     #: The start rule and the length of a window that was added with the schedule; empty and 0 for any other.
     time: str = ""
     duration_seconds: int = 0

@@ -138,6 +138,9 @@ MEANT = {
     **dict.fromkeys(("upgrade", "install"), "patch GUEST"),
     **dict.fromkeys(("diagnose", "debug"), "investigate GUEST"),
     **dict.fromkeys(("list", "ls"), "guest list"),
+    **dict.fromkeys(("docker", "compose", "images"), "image list"),
+    **dict.fromkeys(("log", "logs"), "patch log GUEST"),
+    **dict.fromkeys(("readiness", "releases", "dist-upgrade"), "release-upgrade"),
     "restart": "reboot GUEST",
     "unhold": "hold remove PACKAGE",
 }

@@ -10,11 +10,19 @@ from rich.cells import cell_len
 GAP = "  "
 #: Columns up to the first width are never folded: an age stays on one line. Wider ones are folded down to the second.
 MAX_UNFOLDED_WIDTH, MIN_WIDTH = 24, 16
+#: Where rows are not folded, a longer cell moves the rest of its own row, instead of padding all other rows.
+MAX_ALIGNED_WIDTH = 60
 
 
 def natural(table: Sequence[Sequence[str]]) -> list[int]:
     """Return how wide each column is with every cell on one line."""
     return [max(map(cell_len, column)) for column in zip(*table, strict=True)]
+
+
+def unfolded(table: Sequence[Sequence[str]]) -> list[str]:
+    """Return one line for each row."""
+    widths = natural([[cell if cell_len(cell) <= MAX_ALIGNED_WIDTH else "" for cell in row] for row in table])
+    return [GAP.join(map(_padded, row, widths)).rstrip() for row in table]
 
 
 def fit_widths(table: Sequence[Sequence[str]], room: int) -> list[int]:

@@ -76,13 +76,12 @@ def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as
     all_columns = is_wide() or not is_window()
     wanted = dict(columns) if all_columns else _visible_columns(columns, rows)
     table = [list(wanted), *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows)]
-    if not all_columns:
+    if all_columns:
+        head, *body = ([line] for line in layout.unfolded([[cell or EMPTY_CELL for cell in row] for row in table]))
+    else:
         table = [[shortened(cell) for cell in row] for row in table]
         widths = layout.fit_widths(table, window())
-    else:
-        table = [[cell or EMPTY_CELL for cell in row] for row in table]
-        widths = layout.natural(table)
-    head, *body = (layout.lines(row, widths) for row in table)
+        head, *body = (layout.lines(row, widths) for row in table)
     print("\n".join([*map(_bold, head), *(line for row in body for line in row)]))
 
 

@@ -3,9 +3,11 @@
 import re
 from calendar import day_name
 from collections.abc import Sequence
+from datetime import datetime
 from typing import NamedTuple
 
 from nanny_ops.control.console.display import duration, plural, short, words
+from nanny_ops.control.windows import rhythm
 from nanny_ops.protocol.logic import careful, probe_text, target_key
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
@@ -37,9 +39,8 @@ PROTECTIONS = {
 }
 NO_PROTECTION = careful.NO_PROTECTION
 REBOOTS = {"never": "No reboot", "if-required": "Reboot if required", "always": "Always reboot"}
-#: Weekdays by their name in cron, and what cron appends for a week of the month.
+#: Weekdays by their name in cron.
 DAYS = {name[:3].lower(): name for name in day_name}
-WEEKS = {"": "", "#1": "first", "#2": "second", "#3": "third", "#4": "fourth"}
 _KINDS = {"host": "hosts", "lxc": "containers", "qemu": "virtual machines"}
 _FIELDS = {
     "agents": "of agent",
@@ -148,10 +149,11 @@ def policy(terms: RolloutTerms, *, brief: bool = False) -> list[str]:
     return [(_POLICY | expiry).get(term, term) for term in found if not (brief and term in expiry)]
 
 
-def window(rule: WindowRequest) -> str:
+def window(rule: WindowRequest, now: datetime) -> str:
     """Say when a window opens and for how long; a rule without simple words is quoted."""
     length = f", for {duration(rule.duration_seconds, exact=True)}" if rule.duration_seconds else ""
-    return f"{_start(rule)} ({rule.time_zone}){length}"
+    start = rhythm.of(rule, now).words
+    return f"{start[0].upper()}{start[1:]} ({rule.time_zone}){length}"
 
 
 def simple_rule(cron: str) -> SimpleRule | None:
@@ -163,17 +165,3 @@ def simple_rule(cron: str) -> SimpleRule | None:
         return None
     days = [day for day in DAYS if day in match[3] or match[3] == "*"]
     return SimpleRule(days, match[4] or "", f"{int(match[2]):02}:{int(match[1]):02}")
-
-
-def _start(rule: WindowRequest) -> str:
-    if simple := simple_rule(rule.cron):
-        days = (
-            "day"
-            if len(simple.days) == len(DAYS) and not simple.week
-            else ", ".join(map(DAYS.__getitem__, simple.days))
-        )
-        when = f"The {WEEKS[simple.week]} {days} of each month" if simple.week else f"Every {days}"
-        return f"{when} at {simple.start}"
-    if rule.at:
-        return f"Once, at {rule.at}"
-    return f"By the rule {rule.cron or rule.rrule}" if rule.cron or rule.rrule else "By the events of a calendar"

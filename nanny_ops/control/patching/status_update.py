@@ -16,6 +16,7 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
@@ -36,7 +37,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     """Store the result of a patch; ``is_complete`` says that all packages of the target were checked."""
     before = _before(tx, order)
     succeeded = order.outcome in GOOD or order.outcome == Outcome.CANCELLED
-    problem = "" if succeeded else f"{order.outcome}: {order.reason}"[:1000]
+    problem = "" if succeeded else f"{order.outcome}: {_cause(order)}"[:1000]
     left = package.describe_left(tx, order.agent_id, order.target, report)
     body = {**before.body, **_report_fields(report), "not_installed": left}
     body.pop(CHECK_DUE, None)
@@ -117,6 +118,12 @@ def after_restart(tx: Tx, order: StoredOrder, unit: str, now: datetime) -> None:
             "restarted_at": stamp(now),
         }
     patch_status_store.put(tx, replace(kept, body=body))
+
+
+def _cause(order: StoredOrder) -> str:
+    """Return why a patch failed; the reason of a rollback also lists each of its steps."""
+    breakage = patch_verdict.of(order).breakage if order.outcome == Outcome.ROLLED_BACK else None
+    return breakage.what if breakage else order.reason
 
 
 def _before(tx: Tx, order: StoredOrder) -> Upkeep:

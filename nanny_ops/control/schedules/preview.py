@@ -20,16 +20,24 @@ OPEN_NOW = "The window is open now, so the work begins at once."
 PASSED = "This time has already passed, so nothing begins now; 'nanny-ops schedule run' or Run now starts it at once."
 
 
-def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:
-    """Return when it runs next and what it then does; that plans a rollout, so keep it out of the writer."""
-    lines = _when(tx, shown)
+def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tuple[list[str], list[str]]:
+    """Return when it runs next and what it then does, in full and in brief.
+
+    That plans a rollout, so keep it out of the writer.
+    """
+    before = [OPEN_NOW] if shown.starts_now else []
+    between, after = [], _outdated(shown)
     if blocked := work.blockage(tx, schedule):
-        lines.append(f"Nothing would be patched while earlier work is stopped: {blocked.reason}")
-    lines += _work(tx, schedule, shown, now)
+        between.append(f"Nothing would be patched while earlier work is stopped: {blocked.reason}")
     if shown.approvers:
-        lines.append(f"Nothing begins until {counted(shown.approvers, 'user has', 'users have')} approved the plan.")
-    lines.sort(key=lambda line: line != careful.NO_PROTECTION)  # that warning goes first
-    return [*lines, *_outdated(shown)]
+        approvers = counted(shown.approvers, "user has", "users have")
+        after.insert(0, f"Nothing begins until {approvers} approved the plan.")
+    full, brief = _work(tx, schedule, shown, now)
+    full = [*before, *_when(shown, _further_runs(tx, shown)), *between, *full, *after]
+    brief = [*before, *_when(shown), *between, *brief, *after]
+    for lines in (full, brief):
+        lines.sort(key=lambda line: line != careful.NO_PROTECTION)  # that warning goes first
+    return full, brief
 
 
 def _outdated(shown: wire.Schedule) -> list[str]:
@@ -42,26 +50,33 @@ def _outdated(shown: wire.Schedule) -> list[str]:
     return [f"Of today's careful defaults it lacks {lacks}. To add them, run: {command}"]
 
 
-def _when(tx: Tx, shown: wire.Schedule) -> list[str]:
-    lines = [OPEN_NOW] if shown.starts_now else []
+def _when(shown: wire.Schedule, further: str = "") -> list[str]:
     if shown.next is None:
-        return lines or ["No further run is planned."]
+        return [] if shown.starts_now else ["No further run is planned."]
     start, end = (datetime.fromisoformat(at) for at in (shown.next.local_start, shown.next.local_end))
+    first = f"The next run is on {start:%A, %Y-%m-%d, from %H:%M} to {end:%H:%M}"
+    return [f"{first} ({shown.time_zone}). Further runs begin on {further}." if further else f"{first}."]
+
+
+def _further_runs(tx: Tx, shown: wire.Schedule) -> str:
+    if shown.next is None:
+        return ""
     occurrences = occurrence.load(tx, shown.window_id)
     later = islice(occurrences.allowed_after(datetime.fromisoformat(shown.next.start)), 2)
-    days = plan_words.join(f"{span.start.astimezone(occurrences.zone):%a %Y-%m-%d %H:%M}" for span in later)
-    first = f"The next run is on {start:%A, %Y-%m-%d, from %H:%M} to {end:%H:%M} ({shown.time_zone})."
-    return [*lines, f"{first} Further runs begin on {days}." if days else first]
+    return plan_words.join(f"{span.start.astimezone(occurrences.zone):%a %Y-%m-%d %H:%M}" for span in later)
 
 
-def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> list[str]:
+def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tuple[list[str], list[str]]:
     if shown.maintenance is not None:
         names = plan_words.join(sorted(host.name for host in schedule_terms.choose(tx, schedule).targets))
-        return [f"Node maintenance, one node after the other: {names or 'no node fits today'}."]
+        lines = [f"Node maintenance, one node after the other: {names or 'no node fits today'}."]
+        return lines, lines
     start = max(now, datetime.fromisoformat(shown.next.start)) if shown.next and not shown.starts_now else now
     try:
         request = schedule_terms.to_rollout(schedule)
         plan = rollout_kind.preview(tx, schedule_terms.operator(schedule), request, now, start)
     except NannyError as error:
-        return [f"Nothing would be patched today: {error.problem}"]
-    return plan_words.describe(replace(plan, skipped=[item for item in plan.skipped if item.why != "gone"]))
+        lines = [f"Nothing would be patched today: {error.problem}"]
+        return lines, lines
+    plan = replace(plan, skipped=[item for item in plan.skipped if item.why != "gone"])
+    return plan_words.describe(plan), plan_words.brief(plan)

@@ -13,7 +13,7 @@ from nanny_ops.control.schedules import own_window, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
-from nanny_ops.control.windows import occurrence
+from nanny_ops.control.windows import occurrence, rhythm
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRun
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
@@ -52,6 +52,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
         created_at=stamp(schedule.created_at),
         updated_at=stamp(schedule.updated_at),
         starts_now=bool(current and not paused and not (last and last.end_at > current.start)),
+        rhythm=rhythm.of(occurrences.window, now).words,
         time=occurrences.window.cron if is_own else "",
         duration_seconds=occurrences.window.duration_seconds if is_own else 0,
     )
@@ -61,6 +62,12 @@ def with_forecast(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     """Return a schedule with its warnings; that reads the whole fleet of its team, so keep it out of the writer."""
     unmatched = selection_warning.find(tx, shown.team_id, shown.select, shown.exclude)
     return replace(shown, warnings=unmatched + schedule_forecast.of_schedule(tx, shown, now))
+
+
+def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
+    """Return a schedule with a further warning if its name says another rhythm; the overview does not repeat that."""
+    misnamed = rhythm.contradiction(shown.name, rhythm.of(occurrence.load(tx, shown.window_id).window, now))
+    return replace(shown, warnings=[misnamed, *(shown.warnings or ())]) if misnamed else shown
 
 
 def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:

@@ -13,6 +13,7 @@ from nanny_ops.protocol.text.plural import at_least, counted
 #: Names in one sentence, and sentences about targets that are unprotected or left out.
 MAX_NAMES, MAX_REASONS = 12, 10
 UNPROTECTED = "Cannot be protected"
+DRY_RUN = "This is a dry run: it lists the updates and installs nothing."
 _LEFT_OUT = {"excluded": "Excluded.", "stopped": "Not running."}
 
 
@@ -24,22 +25,34 @@ def describe(plan: RolloutPlan) -> list[str]:
     if policy.mode == "apply":
         lines += [*_protection(plan.request, targets), *_steps(plan.request, targets), *_after_failure(plan)]
     else:
-        lines.append("This is a dry run: it lists the updates and installs nothing.")
-    left_out = [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in plan.skipped if item.why != "template"]
-    return [*lines, *_by_reason("Left out", left_out)]
+        lines.append(DRY_RUN)
+    return [*lines, *_left_out(plan)]
+
+
+def brief(plan: RolloutPlan) -> list[str]:
+    """Return the targets of a plan and what is peculiar to them, without the steps that every patch has."""
+    targets, policy = _targets(plan), plan.request.policy
+    lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
+    lines += [_ring_targets(plan, ring) for ring in plan.rings if ring.targets]
+    if policy.mode == "apply":
+        lines += [*exceptions(plan), *_held_back(targets), _reboots(plan.request, targets)]
+    else:
+        lines.append(DRY_RUN)
+    return [*lines, *_left_out(plan)]
 
 
 def outline(plan: RolloutPlan) -> list[str]:
     """Return the updates of a plan that somebody is asked to confirm, and whether a reboot may follow."""
     targets = _targets(plan)
-    updates = f"To patch: {join(_with_updates(target, 'no updates at present') for target in targets)}."
+    updates = f"To patch: {_names(targets, 'no updates at present')}."
     return [updates] if plan.request.reboot == "never" else [updates, _reboots(plan.request, targets)]
 
 
 def exceptions(plan: RolloutPlan) -> list[str]:
     """Return only where a plan falls short of a patch with a snapshot: protection, images and known doubts."""
     targets = _targets(plan)
-    return [*_weak_protection(targets), *_images_left(targets), *_doubts(targets)]
+    weak = () if plan.request.policy.protect == "none" else _weak_protection(targets)
+    return [*weak, *_images_left(targets), *_doubts(targets)]
 
 
 def unsaid(warnings: Iterable[str], described: Sequence[str]) -> list[str]:
@@ -59,15 +72,28 @@ def _targets(plan: RolloutPlan) -> list[PlannedTarget]:
     return [target for ring in plan.rings for target in ring.targets]
 
 
-def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
-    is_last, size = ring is plan.rings[-1], len(ring.targets)
-    why = "" if is_last else ring.targets[0].canary  # nothing follows, so it is no canary
+def _left_out(plan: RolloutPlan) -> Iterator[str]:
+    left_out = [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in plan.skipped if item.why != "template"]
+    return _by_reason("Left out", left_out)
+
+
+def _why_canary(plan: RolloutPlan, ring: PlannedRing) -> str:
+    return "" if ring is plan.rings[-1] else ring.targets[0].canary  # if nothing follows, it is no canary
+
+
+def _ring_targets(plan: RolloutPlan, ring: PlannedRing) -> str:
+    why, size = _why_canary(plan, ring), len(ring.targets)
     done = "To patch" if plan.request.policy.mode == "apply" else "To check"
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
     how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
     waits = plan.request.min_age_hours and plan.request.policy.mode == "apply"
     none = "no updates that are old enough" if waits else "no updates at present"
-    parts = [f"{done}{place}{how}: {join(_with_updates(target, none) for target in ring.targets)}.", why]
+    return f"{done}{place}{how}: {_names(ring.targets, none)}."
+
+
+def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
+    is_last, size, why = ring is plan.rings[-1], len(ring.targets), _why_canary(plan, ring)
+    parts = [_ring_targets(plan, ring), why]
     if plan.request.versions == "tested" and plan.request.policy.mode == "apply" and ring is not plan.rings[0]:
         parts.append(_versions(ring.targets))
     if why and size == 1 and plan.request.continues:
@@ -94,6 +120,16 @@ def _but(targets: Sequence[PlannedTarget], feature: str) -> str | None:
     if len(lacking) == len(targets):
         return None
     return f"; not on {join(lacking)}" if lacking else ""
+
+
+def _names(targets: Sequence[PlannedTarget], none: str) -> str:
+    """Name targets with their updates; several that have none share one remark, after the others."""
+    idle = [target for target in targets if target.packages == [] and not target.image_updates]
+    if len(idle) < 2:
+        return join(_with_updates(target, none) for target in targets)
+    due = join(_with_updates(target, none) for target in targets if target.packages != [] or target.image_updates)
+    rest = f"{join(target.name for target in idle)}, with {none}"
+    return f"{due}; also {rest}" if due else rest
 
 
 def _with_updates(target: PlannedTarget, none: str) -> str:
@@ -199,13 +235,16 @@ def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     return _by_reason("In doubt", [(target.doubt, target.name) for target in targets if target.doubt])
 
 
-def _after_failure(plan: RolloutPlan) -> Iterator[str]:
-    targets = _targets(plan)
-    yield from _doubts(targets)
+def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     held = [(join(f"{item.name} {item.version}" for item in one.held_back), one.name) for one in targets]
-    yield from _by_reason(
+    return _by_reason(
         "Held back", [(f"Suspected of a failure: {versions}.", name) for versions, name in held if versions]
     )
+
+
+def _after_failure(plan: RolloutPlan) -> Iterator[str]:
+    yield from _doubts(_targets(plan))
+    yield from _held_back(_targets(plan))
     if plan.request.continues:
         yield "After a failure the next run goes on, without the suspect versions and the guests that need attention."
 

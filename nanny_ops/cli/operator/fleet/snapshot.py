@@ -106,7 +106,7 @@ def roll_back(
             raise typer.Exit(1)
         placed = client.roll_back(snapshot_id, key=str(uuid.uuid4()))
         if watch:
-            watch_to_end(client, placed, as_json=as_json)
+            watch_to_end(client, placed, as_json=as_json, done=f"{preview.vmid} {preview.guest}: rolled back.")
         elif as_json:
             show_one(asdict(placed), as_json=True)
         else:

@@ -18,12 +18,13 @@ from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, moment, show, show_one
+from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.investigation import Investigation
 from nanny_ops.protocol.logic.progress import Meter
-from nanny_ops.protocol.operation import GOOD, AnyKind, Kind
+from nanny_ops.protocol.operation import GOOD, AnyKind, Kind, Outcome
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.playbook_run import ALL_OUTCOMES
 from nanny_ops.protocol.reboot import Reboot
@@ -141,11 +142,17 @@ def show_status(order: Order | Reboot | Investigation | Update, *, as_json: bool
 
 
 def follow_order(
-    client: Client, order: Order | Reboot | Investigation, noun: str, path: StreamNoun, *, as_json: bool
+    client: Client,
+    order: Order | Reboot | Investigation,
+    noun: str,
+    path: StreamNoun,
+    *,
+    as_json: bool,
+    with_output: bool = True,
 ) -> None:
     """Show an order's progress on the terminal until it ends."""
     name = Places(client, [order.target]).target(order.agent_id, order.target)
-    live = Live({order.id: FollowedOrder(name, Meter([]))}, as_json=as_json)
+    live = Live({order.id: FollowedOrder(name, Meter([]))}, as_json=as_json, with_output=with_output)
     commands, stop = (f"nanny-ops {noun} {verb} {order.id}" for verb in ("watch", "cancel"))
     follow(client, path, order.id, live, commands=commands, cancel=stop)
 
@@ -189,15 +196,20 @@ def _reservation(order: Order) -> str | None:
     return f"reserved until its agent reports the end, or {moment(order.holds_until)} UTC"
 
 
-def watch_to_end(client: Client, order: Order, *, as_json: bool) -> None:
-    """Follow an order and print how it ended; the exit code is 1 unless it succeeds."""
-    follow_order(client, order, "order", "orders", as_json=as_json)
-    _show_end(client.order(order.id), as_json=as_json)
+def watch_to_end(client: Client, order: Order, *, as_json: bool, done: str = "") -> None:
+    """Follow an order and print how it ended; the exit code is 1 unless it succeeds.
+
+    With ``done``, which is the line for a success, its changes of status are not shown.
+    """
+    follow_order(client, order, "order", "orders", as_json=as_json, with_output=not done)
+    _show_end(client.order(order.id), done, as_json=as_json)
 
 
-def _show_end(order: Order, *, as_json: bool) -> None:
+def _show_end(order: Order, done: str, *, as_json: bool) -> None:
     if as_json:
         typer.echo(json.dumps({"event": END, "id": order.id, "order": asdict(order)}))
+    elif done and order.outcome == Outcome.OK:
+        typer.echo(printable(f"{done} {order.reason}".rstrip()))
     else:
         typer.echo(f"{order.id}: {order.outcome or order.status}. {order.reason}".rstrip())
     if order.outcome not in GOOD:

@@ -12,15 +12,18 @@ from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.operator.support.name_lookup import Places, find_agent, to_vmid
-from nanny_ops.cli.operator.support.short_id import id_argument
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, Places, find_agent, pick, to_vmid
+from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.patch import Mode
 from nanny_ops.protocol.watch import END
 
-app = Noun("Patch hosts and guests.", cls=with_default("now"))
+app = Noun(
+    "Patch hosts and guests. A guest gets a snapshot, is rolled back if a service fails, and is rebooted if required.",
+    cls=with_default("now"),
+)
 app.command("now")(patch_now.now)
 app.command("run")(patch_run.run)
 app.add_typer(patch_batch.app, name="batch")
@@ -36,6 +39,29 @@ COLUMNS: dict[str, Column] = {
     "reason": Extra("reason"),
 }
 Order = Annotated[str, id_argument("ORDER", "patches")]
+
+
+def _newest_of_guest(typed: str) -> str:
+    """Return the newest order of the guest with this name or number; any other text is an id or its beginning."""
+    if typed and not typed.startswith("patch-"):
+        with connect() as client:
+            guests = client.inventory("guests", ALL)
+            if any(str(guest.get(key)) == typed for guest in guests for key in ("name", "vmid")):
+                guest = pick(guests, typed, GUEST_NAMES, "guest")
+                # A check of every few hours would hide the patch.
+                for mode in ("apply", ""):
+                    if found := client.patches(1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode=mode):
+                        return found[0].id
+                raise NotFound(f"{guest['name']} has no patch order on its node; 'nanny-ops patch list' shows all.")
+    return str(prefix_callback("patches")(typed))
+
+
+OrderOrGuest = Annotated[
+    str,
+    typer.Argument(
+        metavar="ORDER", help="Id or unique id prefix; or a guest, for its last patch.", callback=_newest_of_guest
+    ),
+]
 
 
 @app.command("list")
@@ -63,7 +89,7 @@ def list_patches(
 
 @app.command("show")
 def show_patch(
-    order: Order,
+    order: OrderOrGuest,
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False,
     as_json: AsJson = False,
 ) -> None:
@@ -121,7 +147,7 @@ def release(order: Order, as_json: AsJson = False) -> None:
 
 @app.command("log")
 def log(
-    order: Order,
+    order: OrderOrGuest,
     stderr: Annotated[bool, typer.Option("--stderr", help="Print stderr instead.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Follow until the order ends.")] = False,
 ) -> None:

@@ -1,7 +1,7 @@
 """Follow a patch order on the terminal and print its summary."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any
 
@@ -18,7 +18,7 @@ from nanny_ops.client import Client
 from nanny_ops.protocol.logic.progress import Meter, planned
 from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.patch import PatchOperation
-from nanny_ops.protocol.patch_report import PatchReport, Protection, SavedEvidence
+from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, Protection, SavedEvidence, Step
 from nanny_ops.protocol.text.clock import now, parse_stamp
 from nanny_ops.protocol.verdict import TargetVerdict
 from nanny_ops.protocol.watch import END
@@ -81,7 +81,7 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
     packages = [asdict(package) for package in operation.package_list or []]
     show_one({**summary(operation), **({"where": where} if where else {})}, as_json=False)
     if operation.report is not None:
-        _show_report(operation.report)
+        _show_report(operation.report, is_explained=bool(operation.verdict and operation.verdict.breakage))
     if packages:
         print()
         show(packages, PACKAGES, as_json=False, title=_title(operation))
@@ -134,7 +134,11 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
     place = {"lxc": f"container {vmid}", "qemu": f"virtual machine {vmid}"}.get(kind, "the host itself")
     ended, verdict = operation.finished_at is not None, operation.verdict
     judged = verdict.lines() if verdict and (verdict.breakage or verdict.marks()) else []
-    is_reason_said = bool(operation.waiting_for) or any(operation.reason in line for line in judged)
+    is_told = bool(verdict and verdict.breakage) and operation.outcome in {
+        Outcome.ROLLED_BACK,
+        Outcome.REHEARSAL_FAILED,
+    }
+    is_reason_said = is_told or bool(operation.waiting_for) or any(operation.reason in line for line in judged)
     return {
         "order": operation.id,
         "what": _what(operation),
@@ -183,8 +187,15 @@ def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
     return Outcome(operation.outcome).remedy.replace("ORDER", operation.id).replace("`", "'")
 
 
-def _show_report(report: PatchReport) -> None:
-    """Print the parts of a job's report that are not empty, except its packages."""
+def _show_report(report: PatchReport, *, is_explained: bool) -> None:
+    """Print the parts of a job's report that are not empty, except its packages.
+
+    If the verdict has explained what broke, the probes and steps that found it are only named.
+    """
+
+    def failures(found: Iterable[ProbeResult | Step]) -> list[str]:
+        return [item.name if is_explained else f"{item.name}: {item.reason}" for item in found]
+
     shield = report.protection
     fields = {
         "protected by": _shield(shield) if shield and shield.kind != "none" else None,
@@ -192,7 +203,7 @@ def _show_report(report: PatchReport) -> None:
         "rolled back": report.rolled_back,
         **(report.rehearsal.facts() if report.rehearsal else {}),
         "needs a reboot": report.reboot_why or report.reboot_required or None,
-        "lost since the patch": report.changed_services(lost=True),
+        "lost since the patch": None if is_explained else report.changed_services(lost=True),
         "changed since the patch": report.changed_services(lost=False),
         "services and ports": "as before" if report.service_changes == [] else None,
         **(report.watch.facts() if report.watch else {}),
@@ -200,8 +211,8 @@ def _show_report(report: PatchReport) -> None:
         "to be restarted": report.to_restart(),
         "new files beside": report.conffiles,
         "not refreshed": report.not_refreshed,
-        "unhealthy": [f"{probe.name}: {probe.reason}" for probe in report.probes if probe.healthy is False],
-        "failed steps": [f"{step.name}: {step.reason}" for step in report.steps if step.outcome == "failed"],
+        "unhealthy": failures(probe for probe in report.probes if probe.healthy is False),
+        "failed steps": failures(step for step in report.steps if step.outcome == "failed"),
         "containers": _containers(report),
         "target now": report.left_in,
         "notes": report.notes,

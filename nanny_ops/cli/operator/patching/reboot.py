@@ -17,7 +17,7 @@ from nanny_ops.cli.operator.support.name_lookup import ALL, Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Limit, moment, show_one
+from nanny_ops.cli.terminal.table import AsJson, Limit, moment, print_lines, shortened, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.operation import GOOD
@@ -50,7 +50,7 @@ def now(
         if not (yes or prompt.confirm(_question(client, found))):
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
-        _place(client, {**found.address, "reason": reason}, watch=not no_wait, as_json=as_json)
+        _place(client, {**found.address, "reason": reason}, watch=not no_wait, as_json=as_json, label=found.label)
 
 
 @app.command("run")
@@ -147,9 +147,14 @@ def _question(client: Client, target: Target) -> str:
     return f"Reboot {target.label} now?"
 
 
-def _place(client: Client, body: dict[str, Any], *, watch: bool, as_json: bool) -> None:
+def _place(client: Client, body: dict[str, Any], *, watch: bool, as_json: bool, label: str = "") -> None:
+    """Order a reboot; with the ``label`` of its target, only the result is printed, under that name."""
     placed = client.place_reboot(body, key=str(uuid.uuid4()))
-    if watch:
+    if watch and label and not as_json:
+        typer.echo("Rebooting.", err=True)
+        follow_order(client, placed, "reboot", "reboots", as_json=False, with_output=False)
+        _print_brief(client.reboot(placed.id), label)
+    elif watch:
         _print_result(_follow(client, placed, as_json=as_json), as_json=as_json)
     elif as_json:
         show_one(asdict(placed), as_json=True)
@@ -160,6 +165,16 @@ def _place(client: Client, body: dict[str, Any], *, watch: bool, as_json: bool) 
 def _follow(client: Client, placed: Reboot, *, as_json: bool) -> Reboot:
     follow_order(client, placed, "reboot", "reboots", as_json=as_json)
     return client.reboot(placed.id)
+
+
+def _print_brief(ended: Reboot, label: str) -> None:
+    if ended.outcome in GOOD:
+        typer.echo(f"{label}: rebooted.")
+        return
+    print_lines([f"{label}: the reboot failed ({ended.outcome or ended.status})."])
+    print_lines([ended.explanation], indent=2)
+    print_lines([f"Details: nanny-ops reboot show {shortened(ended.id)}"])
+    raise typer.Exit(1)
 
 
 def _print_result(ended: Reboot, *, as_json: bool) -> None:

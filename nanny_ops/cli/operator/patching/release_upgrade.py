@@ -30,7 +30,9 @@ from nanny_ops.protocol.release_upgrade import SNAPSHOT_HOURS, TIMEOUT
 from nanny_ops.protocol.text.plural import counted
 
 app = Noun(
-    "Check readiness for the next release, and upgrade Debian guests.", cls=with_default("list"), no_args_is_help=False
+    "Check readiness for the next release, and upgrade Debian guests.",
+    cls=with_default("list", before_argument="show", argument="."),
+    no_args_is_help=False,
 )
 COLUMNS: dict[str, Column] = {
     "target": "who",
@@ -84,10 +86,10 @@ def check(
 
 
 @app.command("show")
-def show_readiness(target: TargetName, host: AsHost = False, as_json: AsJson = False) -> None:
+def show_readiness(ctx: typer.Context, target: TargetName, host: AsHost = False, as_json: AsJson = False) -> None:
     """Show the last check of a guest or host, with a remedy for each thing that it has found."""
     with connect() as client:
-        _show_row(_row(client, find_target(client, target, host=host)), as_json=as_json)
+        _show_row(_row(client, find_target(client, target, host=host, ctx=ctx)), as_json=as_json)
 
 
 @app.command("run")
@@ -174,7 +176,7 @@ def _order_checks(client: Client, target: Target | None) -> list[Order]:
     if target is not None:
         return [client.place_order("readiness", target.address, key=str(uuid.uuid4()))]
     placed = client.check_readiness()
-    warn(*[f"Not checked: {text}" for text in placed.skipped])
+    warn(*(f"Not checked: {text}" for text in placed.skipped))
     return placed.orders
 
 
@@ -223,5 +225,6 @@ def _next_step(row: ReadinessRow) -> str:
 
 def _lines(row: ReadinessRow) -> list[str]:
     checked = f" Checked {age(row.checked_at)}." if row.checked_at else ""
-    head = printable(f"{row.name} ({row.system or 'unknown system'}): {row.summary}{checked}")
+    state = row.readiness.headline() if row.readiness else row.summary  # each check follows
+    head = printable(f"{row.name} ({row.system or 'unknown system'}): {state}{checked}")
     return [head, *(readiness_view.lines(row.readiness) if row.readiness else [])]

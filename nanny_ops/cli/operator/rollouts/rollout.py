@@ -88,6 +88,8 @@ def start(
         started = client.start_rollout(request, key=str(uuid.uuid4()))
         if not as_json:
             rollout_view.print_warnings(client.rollout_plan(started.id))
+            if watch or fail_on:
+                typer.echo(f"{started.id} has started.")
         _report(client, started, watch=watch, as_json=as_json, fail_on=fail_on)
 
 
@@ -143,7 +145,10 @@ def show_rollout(
         if found.state == "awaiting_approval" and not as_json:
             rollout_view.show_plan(client.rollout_plan(rollout), as_json=False)
             print()
-        _report(client, found, watch=watch, as_json=as_json)
+        if watch:
+            rollout_view.follow(client, found, as_json=as_json)
+        else:
+            rollout_view.show_rollout(client, found, as_json=as_json)
 
 
 @app.command("targets")
@@ -181,7 +186,7 @@ def _report(client: Client, rollout: Rollout, *, watch: bool, as_json: bool, fai
     if watch or fail_on:
         rollout_view.follow(client, rollout, as_json=as_json, fail_on=fail_on)
     else:
-        rollout_view.show_rollout(client, rollout, as_json=as_json)
+        rollout_view.show_state(rollout, as_json=as_json)
 
 
 def _add_action(action: RolloutAction) -> None:

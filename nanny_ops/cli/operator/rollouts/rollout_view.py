@@ -11,13 +11,25 @@ import typer
 from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts
 from nanny_ops.cli.operator.support.choice import FAILING
 from nanny_ops.cli.terminal import exit_code as exit_codes
-from nanny_ops.cli.terminal.table import Column, Extra, age, moment, printable, shortened, show, show_one, warn
+from nanny_ops.cli.terminal.table import (
+    Column,
+    Extra,
+    age,
+    moment,
+    print_lines,
+    printable,
+    shortened,
+    show,
+    show_one,
+    warn,
+)
 from nanny_ops.cli.terminal.value_format import format_duration, join_first
 from nanny_ops.client import Client
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import FINAL_STATES, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
+from nanny_ops.protocol.verdict import DOWN
 
 PLANNED: dict[str, Column] = {
     "target": "where",
@@ -123,12 +135,49 @@ def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     show_one(summary, as_json=False)
     print()
     show([asdict(ring) for ring in rollout.rings], RINGS, as_json=False)
-    states = [state for state in ("failed", "missed", "running") if state in rollout.counts]
-    if notable := [
-        target for state in states for target in client.rollout_targets(rollout.id, MAX_LISTED, state=state)
-    ]:
+    if notable := _targets_in(client, rollout, "failed", "missed", "running"):
         print()
         show_targets(rollout, notable)
+
+
+def show_state(rollout: Rollout, *, as_json: bool) -> None:
+    """Print the ID and the state of a rollout that was started or steered, and the command that comes next."""
+    if as_json:
+        show_one(asdict(rollout), as_json=True)
+        return
+    print_lines([_headline(rollout, rollout.id)])
+    print_lines([rollout.reason], indent=2)
+    key = shortened(rollout.id)
+    if rollout.state == "awaiting_approval":
+        print_lines([f"Approve it: nanny-ops rollout approve {key}"])
+    elif rollout.state not in {*FINAL_STATES, "halted", "paused"}:
+        print_lines([f"Follow it: nanny-ops rollout show {key} --watch"])
+
+
+def _show_end(client: Client, rollout: Rollout) -> None:
+    """Print how a rollout has ended or halted, with each target that failed."""
+    print_lines([_headline(rollout, rollout.name or "The rollout")])
+    # The reason of a halt names the failures.
+    failed = [] if rollout.state == "halted" else _targets_in(client, rollout, "failed", "missed")
+    lines = [f"{_target_label(target)}: {_reason(target) or target.outcome or target.state}" for target in failed]
+    marked = [f"{number} {level}" for level, number in rollout.verdict_counts.items() if level in {*DOWN, "warning"}]
+    if marked:
+        lines.append(f"Verdicts: {', '.join(marked)}.")
+    print_lines(lines if rollout.state == "completed" else [rollout.reason, *lines], indent=2)
+    key = shortened(rollout.id)
+    if rollout.state == "halted":
+        print_lines([f"Go on: nanny-ops rollout {'|'.join(rollout.actions)} {key}"])
+    print_lines([f"Report: nanny-ops report {key}"])
+
+
+def _headline(rollout: Rollout, name: str) -> str:
+    what = "" if rollout.request.policy.mode == "apply" else " (dry run)"
+    return f"{name}{what} is {rollout.state.replace('_', ' ')}: {format_counts(rollout.counts)}."
+
+
+def _targets_in(client: Client, rollout: Rollout, *states: str) -> list[RolloutTarget]:
+    present = [state for state in states if state in rollout.counts]
+    return [target for state in present for target in client.rollout_targets(rollout.id, MAX_LISTED, state=state)]
 
 
 def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
@@ -158,10 +207,14 @@ def follow(client: Client, rollout: Rollout, *, as_json: bool, fail_on: str = ""
     try:
         for _ in client.watch("orders", rollout.id):
             rollout = client.rollout(rollout.id)
-            if (line := f"{rollout.state}: {printable(rollout.reason)}") != shown and rollout.reason:
+            line, has_stopped = (
+                f"{rollout.state}: {printable(rollout.reason)}",
+                rollout.state in {*FINAL_STATES, "halted"},
+            )
+            if line != shown and rollout.reason and (as_json or not has_stopped):
                 print(json.dumps(asdict(rollout)) if as_json else line, flush=True)
             shown = line
-            if rollout.state in {*FINAL_STATES, "halted"}:
+            if has_stopped:
                 break
     except KeyboardInterrupt:
         typer.echo(
@@ -169,8 +222,7 @@ def follow(client: Client, rollout: Rollout, *, as_json: bool, fail_on: str = ""
         )
         raise typer.Exit(exit_codes.INTERRUPTED) from None
     if not as_json:
-        print()
-        show_rollout(client, rollout, as_json=False)
+        _show_end(client, rollout)
     if rollout.outcome != "ok" or any(level in rollout.verdict_counts for level in FAILING.get(fail_on, ())):
         raise typer.Exit(exit_codes.FAILED)
 

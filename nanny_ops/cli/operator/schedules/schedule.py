@@ -13,13 +13,13 @@ from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.operator.schedules import schedule_option, schedule_view
-from nanny_ops.cli.operator.schedules.schedule_view import show_schedule
 from nanny_ops.cli.operator.support.command_group import Noun, typed_options
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
 from nanny_ops.cli.operator.windows.window_view import show_list
 from nanny_ops.cli.terminal.table import AsJson, Limit, show_one
+from nanny_ops.cli.terminal.value_format import written
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.schedule import ScheduleRequest
@@ -61,7 +61,7 @@ Apply = Annotated[
 ]
 #: The help of commands with the options of a rollout has no room for a line of its own.
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=PANEL)]
-NOT_STORED = "Nothing was stored. The schedule {} would do this:"
+NOT_STORED = "was not stored. It would run"
 
 
 @app.command("add")
@@ -96,10 +96,10 @@ def add(
     as_json: Json = False,
     **given: Any,
 ) -> None:
-    """Create a schedule; 'add weekly sat 02:00' patches all guests carefully."""
+    """Create a schedule; 'add all-guests sat 02:00' patches every Saturday."""
     name, start = (schedule, " ".join(time or ())) if window else schedule_option.name_and_time(schedule, time or ())
     if bool(window) == bool(start):
-        raise SettingsError("Give either a time, as in 'nanny-ops schedule add weekly sat 02:00', or --window.")
+        raise SettingsError("Give either a time, as in 'nanny-ops schedule add all-guests sat 02:00', or --window.")
     typed, is_careful = typed_options(context), bool(start) if careful is None else careful
     given["apply"] = apply
     terms = careful_defaults.schedule if is_careful else dict
@@ -117,11 +117,10 @@ def add(
         patch_choice.explain(request.get("select", {}), to_terms(given)["policy"] | request["policy"])
     with connect() as client:
         added = client.add_schedule(request, dry=only_preview)
-    if only_preview or start or is_careful:
-        heading = NOT_STORED.format(name) if only_preview else f"The schedule {name} was added."
-        schedule_view.show_preview(added, heading, as_json=as_json)
+    if only_preview:
+        schedule_view.show_preview(added, NOT_STORED, as_json=as_json)
     else:
-        show_schedule(added, as_json=as_json)
+        schedule_view.show_stored(added, "added", as_json=as_json)
 
 
 @app.command("list")
@@ -135,7 +134,7 @@ def list_schedules(as_json: AsJson = False, limit: Limit = 500, watch: Watched =
 def show(schedule: Name, as_json: AsJson = False) -> None:
     """Show a schedule."""
     with connect() as client:
-        show_schedule(client.schedule(schedule), as_json=as_json)
+        schedule_view.show_schedule(client.schedule(schedule), as_json=as_json)
 
 
 @app.command("preview")
@@ -143,7 +142,7 @@ def preview(schedule: Name, as_json: AsJson = False) -> None:
     """Say in plain words what the next run will do."""
     with connect() as client:
         found = client.preview_schedule(schedule)
-    schedule_view.show_preview(found, f"The schedule {found.name} will do this:", as_json=as_json)
+    schedule_view.show_preview(found, "runs", as_json=as_json)
 
 
 @app.command("change")
@@ -200,9 +199,9 @@ def change(
             patch_choice.warn_if_unprotected(request["policy"])
         changed = client.replace_schedule(old["id"], request, dry=only_preview)
     if only_preview:
-        schedule_view.show_preview(changed, NOT_STORED.format(changed.name), as_json=as_json)
+        schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)
     else:
-        show_schedule(changed, as_json=as_json)
+        schedule_view.show_stored(changed, "changed", as_json=as_json)
 
 
 @app.command("pause")
@@ -213,21 +212,23 @@ def pause(
 ) -> None:
     """Pause a schedule; no further target starts."""
     with connect() as client:
-        show_schedule(client.pause_schedule(schedule, until), as_json=as_json)
+        paused = client.pause_schedule(schedule, until)
+    end = f" until {written(paused.paused_until)}" if paused.paused_until else ""
+    schedule_view.show_state(paused, f"is paused{end}", as_json=as_json)
 
 
 @app.command("resume")
 def resume(schedule: Name, as_json: AsJson = False) -> None:
     """End a pause, or undo a skip."""
     with connect() as client:
-        show_schedule(client.resume_schedule(schedule), as_json=as_json)
+        schedule_view.show_state(client.resume_schedule(schedule), "is resumed", as_json=as_json)
 
 
 @app.command("skip")
 def skip(schedule: Name, as_json: AsJson = False) -> None:
     """Skip the next occurrence."""
     with connect() as client:
-        show_schedule(client.skip_schedule(schedule), as_json=as_json)
+        schedule_view.show_state(client.skip_schedule(schedule), "skips one run", as_json=as_json)
 
 
 @app.command("run")
@@ -247,7 +248,7 @@ def run_now(
         elif watch and run and run.maintenance_id:
             maintenance_view.follow(client, run.maintenance_id, as_json=as_json)
         else:
-            show_schedule(started, as_json=as_json)
+            schedule_view.show_started(started, as_json=as_json)
 
 
 @app.command("runs")

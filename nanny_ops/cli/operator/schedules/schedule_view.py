@@ -1,15 +1,17 @@
 """Schedules, their runs and their month, formatted for the terminal."""
 
+import shlex
 import sys
 import textwrap
 from calendar import Calendar
 from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import asdict
-from datetime import date
+from datetime import date, datetime
 from typing import Any
 
 from nanny_ops.cli.operator.windows.window_view import between, period
-from nanny_ops.cli.terminal.table import age, shortened, show, show_one
+from nanny_ops.cli.terminal.table import age, print_lines, shortened, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import printable, written
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.schedule import Schedule, ScheduleCalendar, ScheduleRun
@@ -26,7 +28,7 @@ def to_row(schedule: Schedule) -> dict[str, Any]:
     last = run and (run.summary if run.result and run.state in {"open", "closed"} else run.state)
     return {
         "schedule": schedule.name,
-        "window": schedule.window,
+        "runs": schedule.rhythm or f"in the window {schedule.window}",
         "mode": schedule.policy.mode,
         "state": schedule.state,
         "next": schedule.next and f"{period(schedule.next)} {schedule.time_zone}",
@@ -46,24 +48,74 @@ def to_run_row(run: ScheduleRun) -> dict[str, Any]:
     }
 
 
-def show_preview(schedule: Schedule, heading: str, *, as_json: bool) -> None:
-    """Print the next run of a schedule in plain words, and further warnings on stderr."""
+def show_preview(schedule: Schedule, verb: str, *, as_json: bool) -> None:
+    """Print the rhythm and the next run of a schedule in plain words; ``verb`` is such as ``would run``."""
     if as_json:
         show_one(asdict(schedule), as_json=True)
         return
-    print(printable(heading))
-    for line in schedule.preview or ():
+    print_lines([f"The schedule {schedule.name} {verb} {_rhythm(schedule)}."])
+    _print_points(schedule, schedule.preview or ())
+
+
+def show_stored(schedule: Schedule, done: str, *, as_json: bool) -> None:
+    """Print that a schedule was ``added`` or ``changed``, with its rhythm and what is peculiar to its next run."""
+    if as_json:
+        show_one(asdict(schedule), as_json=True)
+        return
+    print_lines([f"The schedule {schedule.name} was {done}. It runs {_rhythm(schedule)}."])
+    dry_run = [plan_words.DRY_RUN] if schedule.policy.mode != "apply" else []
+    _print_points(schedule, schedule.brief or schedule.preview or [_next_run(schedule), *dry_run])
+    print_lines([f"Each step: {shlex.join(['nanny-ops', 'schedule', 'preview', schedule.name])}"])
+
+
+def show_state(schedule: Schedule, done: str, *, as_json: bool) -> None:
+    """Print in one line what was done to a schedule, and when it runs next."""
+    if as_json:
+        show_one(asdict(schedule), as_json=True)
+    else:
+        print_lines([f"The schedule {schedule.name} {done}. {_next_run(schedule)}"])
+
+
+def show_started(schedule: Schedule, *, as_json: bool) -> None:
+    """Print that a run was started by hand and how to follow it, or why it does nothing."""
+    run = schedule.last_run
+    if as_json:
+        show_one(asdict(schedule), as_json=True)
+    elif run is not None and (run.rollout_id or run.maintenance_id):
+        command = f"rollout show {run.rollout_id}" if run.rollout_id else f"node patch show {run.maintenance_id}"
+        state = "awaits approval" if run.result == "awaiting_approval" else "has started"
+        print_lines([f"The run of {schedule.name} {state}.", f"Follow it: nanny-ops {shortened(command)} --watch"])
+    else:
+        print_lines([f"The schedule {schedule.name} has started nothing. {run.reason if run else ''}".strip()])
+
+
+def _rhythm(schedule: Schedule) -> str:
+    return f"{schedule.rhythm or f'in the window {schedule.window}'} ({schedule.time_zone})"
+
+
+def _next_run(schedule: Schedule) -> str:
+    if schedule.next is None:
+        return "No run is planned."
+    return f"The next run is on {datetime.fromisoformat(schedule.next.local_start):%A, %Y-%m-%d, at %H:%M}."
+
+
+def _print_points(schedule: Schedule, lines: Sequence[str]) -> None:
+    """Print lines as a list, and the warnings that they do not contain on stderr."""
+    for line in lines:
         print(
             textwrap.fill(printable(line), WIDTH, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False)
         )
-    for warning in plan_words.unsaid(schedule.warnings or (), schedule.preview or ()):
-        print(f"Warning: {printable(warning)}", file=sys.stderr)
+    warn(*plan_words.unsaid(schedule.warnings or (), lines))
 
 
 def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
-    """Print a schedule."""
+    """Print the fields of a schedule, below a line with its rhythm."""
+    if as_json:
+        show_one(asdict(schedule), as_json=True)
+        return
     run = schedule.last_run
     more = {
+        "window": schedule.window,
         "time": schedule.time,
         "mode": schedule.describe_policy(),
         "order": run and shortened(run.rollout_id or run.maintenance_id),
@@ -79,9 +131,9 @@ def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
         "missed": schedule.missed or None,
         "description": schedule.description,
     }
-    show_one(asdict(schedule) if as_json else to_row(schedule) | more, as_json=as_json)
-    for warning in () if as_json else schedule.warnings or ():
-        print(f"Warning: {printable(warning)}", file=sys.stderr)
+    print_lines([f"{schedule.name}: {_rhythm(schedule)}"])
+    show_one(to_row(schedule) | {"schedule": None, "runs": None} | more, as_json=False)
+    warn(*schedule.warnings or ())
 
 
 def show_month(calendar: ScheduleCalendar) -> None:

@@ -27,6 +27,7 @@ PLURALS = {
     "nanny-ops audit list": "entries",
     "nanny-ops chat list": "conversations",
     "nanny-ops event list": "events",
+    "nanny-ops finding list": "problems",
     "nanny-ops node patch list": "maintenances",
     "nanny-ops patch list": "patch orders",
     "nanny-ops patch batch list": "batches",
@@ -53,6 +54,13 @@ MISPLACED = {
     "rollout start": _BY_NUMBER,
     "rollout plan": _BY_NUMBER,
 }
+#: By noun: the verbs of a noun with a similar name, and what to type instead.
+MISTAKEN = {
+    "release": dict.fromkeys(
+        ("check", "run", "upgrade"),
+        "'release' has the releases of the agent; for those of Debian, use 'nanny-ops release-upgrade check' or 'run'.",
+    )
+}
 
 
 class Noun(typer.Typer):
@@ -78,6 +86,8 @@ class NounGroup(TyperGroup):
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the options before the command; none loses a value."""
+        if args and not ctx.resilient_parsing and (advice := MISTAKEN.get(ctx.info_name, {}).get(args[0])):
+            ctx.fail(f"No such command '{args[0]}'. {advice}")
         repetition.check_options(self, ctx, args)
         return super().parse_args(ctx, args)
 
@@ -89,10 +99,11 @@ class NounGroup(TyperGroup):
         _write_section(self.get_params(ctx), ctx, formatter, "Options")
 
 
-def with_default(verb: str, *, before_argument: str = "") -> type[NounGroup]:
+def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d") -> type[NounGroup]:
     """Return a group whose verb may be left out: ``patch 107`` is ``patch now 107``.
 
-    ``before_argument`` is the verb in its place where the first word is no option and has a digit, as an ID has.
+    ``before_argument`` is the verb in its place where the first word is no option and matches ``argument``; by default
+    it must have a digit, as an ID has.
     """
 
     class DefaultVerb(NounGroup):
@@ -100,8 +111,30 @@ def with_default(verb: str, *, before_argument: str = "") -> type[NounGroup]:
             is_for_group = args[0] in {"--help", *self.commands} if args else self.no_args_is_help
             if is_for_group or (ctx.resilient_parsing and not args):  # completion offers the verbs
                 return super().parse_args(ctx, args)
-            is_argument = bool(args) and re.match(r"(?!-).*\d", args[0])
+            is_argument = bool(args) and re.match(f"(?!-){argument}", args[0])
             return super().parse_args(ctx, [before_argument if before_argument and is_argument else verb, *args])
+
+        def format_help(self, ctx: Any, formatter: Any) -> None:
+            """Write the options of the verb that may be left out, and then the commands.
+
+            If both do not fit, the options go first only for a verb with an argument, as in ``patch GUEST``.
+            """
+            page, groups = copy.deepcopy(formatter), _groups(self.commands[verb].get_params(ctx))
+            arguments = "".join(f" {entry(param, ctx)[0]}" for param in groups.pop("Arguments", ()))
+            page.write_usage(ctx.command_path, f"[OPTIONS]{arguments}")
+            page.write_usage(ctx.command_path, "COMMAND [ARGS]...", prefix="   or: ")
+            self.format_help_text(ctx, page)
+            _write_section(groups.pop("Options"), ctx, page, "Options")
+            if groups:
+                _write_names(groups, page)
+            whole = copy.deepcopy(page)
+            self.format_commands(ctx, whole)
+            if whole.getvalue().count("\n") <= SCREEN:
+                formatter.buffer = whole.buffer
+            elif arguments:
+                formatter.buffer = [*page.buffer, f"\nCommands: {' '.join(self.list_commands(ctx))}\n"]
+            else:
+                super().format_help(ctx, formatter)
 
     return DefaultVerb
 

@@ -51,6 +51,7 @@ class FollowedOrder:
     name: str
     meter: Meter
     outputs: dict[str, Lines] = field(default_factory=lambda: {"stdout": Lines(), "stderr": Lines()})
+    step: str = ""
     outcome: str | None = None
     bar: TaskID | None = None
 
@@ -157,9 +158,14 @@ class Live:
 
     def _step(self, followed: FollowedOrder, data: Mapping[str, Any]) -> None:
         followed.meter.record_step(data)
-        if data["outcome"] != "skipped":
-            reason = f": {data['reason']}" if data["reason"] and self._with_output else ""
+        if data["outcome"] == "skipped":
+            return
+        if self._with_output:
+            reason = f": {data['reason']}" if data["reason"] else ""
             self._print_line(f"{self._before(followed)}{data['name']} {data['outcome']}{reason}")
+        elif self._bars.disable and data["name"] != followed.step:  # a bar names the step itself
+            self._print_line(f"Step: {data['name']}")
+        followed.step = data["name"]
 
     def _read(self, followed: FollowedOrder, data: Mapping[str, Any]) -> Iterator[str]:
         for line in followed.outputs[data["stream"]].feed(data["text"]):

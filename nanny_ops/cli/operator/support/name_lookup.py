@@ -1,5 +1,6 @@
 """Look up the names of machines, clusters and teams to show instead of their ids, and agents by name."""
 
+import difflib
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -65,7 +66,8 @@ def find_agent(client: Client, name: str) -> dict[str, Any]:
     if not found and (full_id := match(name, (agent["agent_id"] for agent in known))):
         found = [agent for agent in known if agent["agent_id"] == full_id]
     if not found:
-        raise NotFound(f"There is no agent '{name}'; 'nanny-ops agent list' shows all.")
+        near = suggestion(name, (agent["hostname"] for agent in known))
+        raise NotFound(f"There is no agent '{name}'; 'nanny-ops agent list' shows all.{near}")
     if len(found) > 1:
         raise Conflict(f"{len(found)} agents have the host name '{name}'; give an id from 'nanny-ops agent list'.")
     return found[0]
@@ -133,4 +135,11 @@ def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str
             return found[0]
     if full_id := match(name, (str(row["id"]) for row in known)):
         return next(row for row in known if row["id"] == full_id)
-    raise NotFound(f"There is no {item} '{name}'; 'nanny-ops {item} list' shows all.")
+    near = suggestion(name, (str(row.get("name") or "") for row in known))
+    raise NotFound(f"There is no {item} '{name}'; 'nanny-ops {item} list' shows all.{near}")
+
+
+def suggestion(typed: str, names: Iterable[str]) -> str:
+    """Return `` Did you mean 'web1'?`` for a misspelt name; empty for a number, or if no name is similar."""
+    near = [] if typed.isdecimal() else difflib.get_close_matches(typed, set(names), n=1)
+    return f" Did you mean '{near[0]}'?" if near else ""

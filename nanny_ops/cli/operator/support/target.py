@@ -6,7 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, pick
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, pick, suggestion
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound, SettingsError
@@ -15,6 +15,9 @@ TargetName = Annotated[str, typer.Argument(metavar="TARGET", help="A guest's nam
 AsHost = Annotated[bool, typer.Option("--host", help="TARGET is a host, even if a guest has that name.")]
 Yes = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
 NoWait = Annotated[bool, typer.Option("--no-wait", help="Print its id, and do not wait for the end.")]
+#: What people type for all guests.
+EVERYTHING = frozenset({"all", "everything", "*"})
+LISTS = "see 'nanny-ops guest list' and 'nanny-ops agent list'"
 
 
 @dataclass(frozen=True)
@@ -47,10 +50,15 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
         guest = pick(guests, name, GUEST_NAMES, "guest")
         return Target(guest["agent_id"], guest["name"], guest)
     # Exact names only: the number of a guest that is gone may be the start of an agent's id.
-    if any(name in {agent["agent_id"], agent["hostname"]} for agent in client.agents(ALL)):
+    agents = client.agents(ALL)
+    if any(name in {agent["agent_id"], agent["hostname"]} for agent in agents):
         agent = find_agent(client, name)
         return Target(agent["agent_id"], agent["hostname"])
     verbs = getattr(ctx.parent.command, "commands", ()) if ctx and ctx.parent else ()
-    if near := difflib.get_close_matches(name, verbs, n=1):
-        raise SettingsError(f"There is no guest, host or command '{name}'. Did you mean '{near[0]}'?")
-    raise NotFound(f"There is no guest or host '{name}'; see 'nanny-ops guest list' and 'nanny-ops agent list'.")
+    names = [*(guest["name"] for guest in guests), *(agent["hostname"] for agent in agents)]
+    if difflib.get_close_matches(name, verbs, n=1):
+        raise SettingsError(f"There is no guest, host or command '{name}'.{suggestion(name, [*verbs, *names])}")
+    missing = f"There is no guest or host '{name}'"
+    if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
+        raise NotFound(f"{missing}. To patch all guests, run 'nanny-ops rollout start --all --careful --watch'.")
+    raise NotFound(missing + (f".{near}" if (near := suggestion(name, names)) else f"; {LISTS}."))

@@ -160,7 +160,7 @@ async def create_schedule(
         return replace(shown, id="")
     created = await _write(control, lambda tx, now: schedule_service.create(tx, person, request, now, checked, night))
     response.headers["Location"] = f"/api/schedules/{created.id}"
-    return replace(created, warnings=shown.warnings, preview=shown.preview)
+    return replace(created, warnings=shown.warnings, preview=shown.preview, brief=shown.brief)
 
 
 @router.get("")
@@ -226,7 +226,7 @@ async def replace_schedule(
     changed = await _write(
         control, lambda tx, now: schedule_service.change(tx, person, shown.id, request, now, checked, night)
     )
-    return replace(changed, warnings=shown.warnings, preview=shown.preview)
+    return replace(changed, warnings=shown.warnings, preview=shown.preview, brief=shown.brief)
 
 
 @router.delete("/{schedule_id}", status_code=204, responses=REFUSED)
@@ -349,13 +349,16 @@ def _forecast(
 ) -> Schedule:
     now = control.clock()
     shown = schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, now), now)
+    shown = schedule_view.with_name_checked(tx, shown, now)
     if not preview:
         return shown
     lines = []
     if night and shown.starts_now and has_passed(night.current(now), now):
         shown, lines = replace(shown, starts_now=False), [schedule_preview.PASSED]
-    lines += schedule_preview.describe(tx, schedule, shown, now)
-    return replace(shown, preview=[*lines, _report(tx, shown.team_id)])
+    full, brief = schedule_preview.describe(tx, schedule, shown, now)
+    report = _report(tx, shown.team_id)
+    missing = [report] if report is NO_REPORT else []
+    return replace(shown, preview=[*lines, *full, report], brief=[*lines, *brief, *missing])
 
 
 def _report(tx: Tx, team_id: str) -> str:

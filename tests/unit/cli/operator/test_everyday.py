@@ -16,10 +16,11 @@ from nanny_ops.cli.operator.investigations import investigation
 from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import order, patch, patch_now, reboot
+from nanny_ops.cli.operator.rollouts import rollout
 from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError, Unreachable
-from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, Suspect, Watch
+from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, Step, Suspect, Watch
 from nanny_ops.protocol.rehearsal import Rehearsal
 from tests.fakes.simulated_fleet import SimulatedFleet
 
@@ -41,7 +42,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
             yield "", {}
 
     monkeypatch.setattr(Client, "watch", watch)
-    for module in (status, updates, patch, patch_now, reboot, investigation, report, short_id):
+    for module in (status, updates, patch, patch_now, reboot, investigation, report, rollout, short_id):
         monkeypatch.setattr(module, "connect", order.connect)
     return simulated
 
@@ -68,7 +69,12 @@ THREE = {"openssl": "3.0.2", "shop": "2.0", "tzdata": "2027a"}
 ROLLED_BACK = {
     "outcome": "rolled_back",
     "packages": THREE,
-    "reported": BROKEN | {"rolled_back": True, "watch": Watch(result="broken", reason="shop.service has failed.")},
+    "reported": BROKEN
+    | {
+        "rolled_back": True,
+        "watch": Watch(result="broken", reason="shop.service has failed."),
+        "steps": [Step(name="watch", outcome="failed", reason="shop.service has failed.")],
+    },
 }
 #: By case: what the guest does, the options, and all that ``patch shop --yes`` prints on stdout.
 ENDINGS: dict[str, tuple[dict[str, Any], str, str]] = {
@@ -150,7 +156,10 @@ def test_patch_show_begins_with_the_order_and_keeps_the_lines_of_a_saved_log(sim
     vars(sim.machines["shop"]).update(ROLLED_BACK)
     command = run("patch shop --yes").stdout.splitlines()[-1].removeprefix("Details: nanny-ops ")
     shown = run(command).stdout
-    assert shown.startswith("order  ")
+    assert [row["why"] for row in json.loads(run("updates --json").stdout) if row["name"] == "shop"] == [
+        "rolled_back: shop.service has failed."
+    ]
+    assert (shown.startswith("order  "), shown.count("shop.service has failed.")) == (True, 1)
     assert re.search(r"\nsays +Starting shop\n +No module cart\n", shown), shown
     assert json.loads(run(f"{command} --json").stdout)["report"]["evidence"][0]["text"] == LOG.text
 
@@ -178,7 +187,7 @@ def test_a_failure_has_its_exit_code_and_leaves_nothing_open(
     vars(sim.machines["wiki"]).update(fault)
     done = run("patch --yes wiki --json")
     assert (done.exit_code, json.loads(done.stdout)["state"]) == (code, "failed")
-    assert [rollout["state"] for rollout in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
+    assert [item["state"] for item in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
 
 
 @pytest.mark.parametrize(("result", "code"), [("degraded", 18), ("unknown", 17)])
@@ -198,7 +207,7 @@ def test_patch_takes_several_guests_and_exits_with_the_worst_code(fleet: TestCli
     assert (done.exit_code, sorted(job.machine.name for job in sim.jobs)) == (14, ["shop", "wiki"])
     ends = [line for line in done.stdout.splitlines() if line[:3].isdigit()]
     assert ends == ["110 shop on n1: rolled back.", "111 wiki on n1: patched."]
-    assert [rollout["state"] for rollout in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
+    assert [item["state"] for item in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
     assert [row["name"] for row in json.loads(run("patch shop,wiki --dry-run --json").stdout)] == ["shop", "wiki"]
 
 
@@ -323,3 +332,28 @@ def test_updates_lists_without_a_verb_and_by_its_former_names() -> None:
     listed = run("updates --json").stdout
     assert "shop" in listed
     assert {run(f"{noun} list --json").stdout for noun in ("updates", "pending", "upkeep")} == {listed}
+
+
+def test_a_rollout_answers_with_its_state_its_failures_and_the_next_command(sim: SimulatedFleet) -> None:
+    def said(line: str) -> str:
+        return re.sub(r"rollout-[0-9a-f-]+", "ID", run(f"rollout {line}").stdout)
+
+    vars(sim.machines["shop"]).update(ROLLED_BACK)
+    assert (
+        said("start May --careful --name shop")
+        == "ID is waiting: 1 pending.\nFollow it: nanny-ops rollout show ID --watch\n"
+    )
+    *_, state, cause, command, _ = said("show May --watch").splitlines()
+    assert (state, command) == ("May is halted: 1 failed.", "Go on: nanny-ops rollout retry|resume|skip-ring|abort ID")
+    assert "Suspect: shop 2.0" in cause
+    assert said("abort May") == "ID is aborted: 1 failed.\n  Aborted by op@example.com.\n"
+    assert said("start June --careful --name wiki --watch").splitlines() == [
+        "ID has started.",
+        "running: Ring canary: 1 running.",
+        "June is completed: 1 succeeded.",
+        "Report: nanny-ops report ID",
+    ]
+
+
+def test_reboot_prints_one_line() -> None:
+    assert run("reboot shop --yes").stdout == "110 shop on n1: rebooted.\n"

@@ -17,7 +17,7 @@ from nanny_ops.client import Client
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.patching.store import package_store
-from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.errors import Conflict, NannyError, NotFound, ValidationFailed
 from nanny_ops.protocol.prune import KeptSnapshot, Pruning
 from nanny_ops.protocol.text.clock import from_micros
 from tests.support.operator_client import EMAIL
@@ -231,3 +231,34 @@ def test_a_template_is_listed_as_a_template(run: Run) -> None:
 def test_an_option_of_a_neighbouring_command_gets_advice(run: Run, line: str, advice: str) -> None:
     done = run(line)
     assert (done.exit_code, advice in done.stderr) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"),
+    [
+        ("patch all", "'nanny-ops rollout start --all --careful --watch'"),
+        ("patch wbe1", "Did you mean 'web1'?"),
+        ("investigate wbe1", "Did you mean 'web1'?"),
+        ("guest show wbe1", "Did you mean 'web1'?"),
+        ("agent show pve11", "Did you mean 'pve1'?"),
+        ("release-upgrade chek", "Did you mean 'check'?"),
+        ("docker", "Did you mean 'image list'?"),
+        ("logs 102", "Did you mean 'patch log GUEST'?"),
+        ("release check", "'nanny-ops release-upgrade check'"),
+    ],
+)
+def test_a_near_miss_gets_the_command_that_was_meant(run: Run, line: str, hint: str) -> None:
+    try:
+        said = run(line).stderr
+    except NannyError as error:
+        said = error.message
+    assert hint in " ".join(said.replace("│", " ").split())
+
+
+def test_a_guest_stands_for_its_readiness_and_for_its_last_patch(run: Run) -> None:
+    assert run("release-upgrade web1").stdout == run("release-upgrade show web1").stdout != ""
+    with pytest.raises(NotFound, match="web1 has no patch order"):
+        run("patch show web1")
+    applied = answer(run, "patch run --guest web1 --apply")["id"]
+    run("patch run --guest web1")
+    assert [answer(run, f"patch show {guest}")["id"] for guest in ("web1", "100")] == [applied, applied]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.cli.terminal.layout import fit_widths, fold, lines, natural
+from nanny_ops.cli.terminal.layout import fit_widths, fold, lines, natural, unfolded
 
 TABLE = [["id", "text", "more"], ["x" * 30, "a word " * 20, "m" * 10]]
 
@@ -33,3 +33,12 @@ def test_a_row_has_as_many_lines_as_its_tallest_cell() -> None:
 )
 def test_fold_does_not_break_words(text: str, told: list[str]) -> None:
     assert fold(text, 5) == told
+
+
+def test_one_long_cell_pads_no_other_row() -> None:
+    long = "word " * 80
+    assert unfolded([["detail", "page"], ["short", "/a"], [long.strip(), "/b"]]) == [
+        "detail  page",
+        "short   /a",
+        f"{long} /b",
+    ]

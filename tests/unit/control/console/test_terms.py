@@ -1,5 +1,7 @@
 """Selections, policies and windows in words."""
 
+from datetime import datetime
+
 import pytest
 
 from nanny_ops.control.console import terms
@@ -35,16 +37,6 @@ def test_a_policy_keeps_the_options_that_have_no_words() -> None:
     assert set(terms.policy(RolloutTerms(policy=policy))) == {*brief, "keep 2 snapshots"}
 
 
-@pytest.mark.parametrize(
-    ("cron", "text"),
-    [
-        ("0 2 * * *", "Every day at 02:00"),
-        ("30 22 * * TUE,thu", "Every Tuesday, Thursday at 22:30"),
-        ("0 2 * * sat#2,sun#2", "The second Saturday, Sunday of each month at 02:00"),
-        ("0 2 * * sat#2,sun", "By the rule 0 2 * * sat#2,sun"),
-        ("0 2 * * sat,sun#2", "By the rule 0 2 * * sat,sun#2"),
-        ("0 2 1 * sat", "By the rule 0 2 1 * sat"),
-    ],
-)
-def test_window_is_described_in_words(cron: str, text: str) -> None:
-    assert terms.window(WindowRequest(name="w", cron=cron, duration_seconds=5400)) == f"{text} (UTC), for 1 h 30 min"
+def test_window_is_described_in_words(now: datetime) -> None:
+    window = WindowRequest(name="w", cron="0 2 * * *", duration_seconds=5400)
+    assert terms.window(window, now) == "Every day at 02:00 (UTC), for 1 h 30 min"

@@ -21,11 +21,20 @@ from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, storage_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED, WATCH
 from tests.support.console_site import Reporter
+from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
 from tests.unit.control.batch_site import TEAM, guest
 from tests.unit.control.patching.test_backup_storage import storage
 
 Run = Callable[[str], Result]
+ADDED = """\
+The schedule patch-night was added. It runs every Saturday at 02:00 (America/Chicago).
+- The next run is on Saturday, 2026-01-31, from 02:00 to 06:00.
+- To patch: wiki (updates unknown).
+- A reboot follows where the updates require it.
+- No morning report is sent, because no notification has the rule report; an admin can add one.
+Each step: nanny-ops schedule preview patch-night
+"""
 
 
 @pytest.fixture
@@ -65,10 +74,21 @@ def test_the_example_of_the_manual(run: Run, fleet: TestClient) -> None:
         Reporter(fleet).finish(dry, *(("curl", "openssl") if vmid < 112 else ()))
     page = (ROOT / "docs" / "schedules.md").read_text()
     line, shown = re.search(r"\$ nanny-ops schedule (add all-guests .*?)\n(.*?)```", page, re.DOTALL).groups()
-    assert run(f"{line} --preview").stdout.splitlines()[1:] == shown.splitlines()[1:]
+    steps = run(f"{line} --preview").stdout.splitlines()[1:]
+    assert "- Protected by a snapshot: wiki and web1." in steps
     assert fleet.get("/api/windows").json()["total"] == 0
     assert run(line).stdout == shown
-    assert run("preview all-guests").stdout.splitlines()[1:] == shown.splitlines()[1:]
+    assert run("preview all-guests").stdout.splitlines()[1:] == steps
+
+
+def test_guests_without_updates_share_one_remark(run: Run, fleet: TestClient) -> None:
+    for vmid in (110, 111):
+        dry = fleet.post("/api/patches", json={"agent_id": "a1", "vmid": vmid, "mode": "dry-run"}).json()["id"]
+        Reporter(fleet).finish(dry)
+    assert (
+        "To patch: wiki and files, with no updates at present."
+        in run("add sat 02:00 --vmid 110,111 --ring 100%").stdout
+    )
 
 
 def test_the_command_of_the_preview_adds_the_careful_defaults(run: Run, fleet: TestClient) -> None:
@@ -200,3 +220,30 @@ def test_a_refusal_stores_nothing(run: Run, fleet: TestClient, line: str, words:
 def test_a_weekday_is_not_taken_for_the_name(typed: str, name: str, time: str) -> None:
     first, *rest = shlex.split(typed)
     assert name_and_time(first, rest) == (name, time)
+
+
+def test_each_answer_begins_with_the_rhythm_and_a_misleading_name_gets_a_warning(run: Run, fleet: TestClient) -> None:
+    console = sign_in_as(fleet, "operator")
+    for line in ("add monthly sat 02:00 --preview", "add monthly sat 02:00", "preview monthly", "show monthly"):
+        done = run(line)
+        assert "every Saturday at 02:00 (America/Chicago)" in done.stdout.splitlines()[0]
+        assert "To run monthly, give it the time 'sat *-1..7 02:00'" in done.stderr
+    assert "every Saturday at 02:00" in console.get("/console/schedules").text
+    page = console.get("/console/schedules/monthly").text
+    assert ("Runs <bdi>every Saturday at 02:00" in page, "Its name says monthly" in page) == (True, True), page
+    changed = run("change monthly --time 'sat *-1..7 02:00'")
+    assert "on the first Saturday of each month at 02:00" in changed.stdout.splitlines()[0]
+    assert "Its name says" not in changed.stderr
+
+
+def test_a_schedule_is_added_steered_and_run_in_few_lines(run: Run) -> None:
+    assert run("add sat 02:00 --name wiki").stdout == ADDED
+    assert [run(f"{verb} patch-night").stdout for verb in ("skip", "pause", "resume")] == [
+        "The schedule patch-night skips one run. The next run is on Saturday, 2026-02-07, at 02:00.\n",
+        "The schedule patch-night is paused. No run is planned.\n",
+        "The schedule patch-night is resumed. The next run is on Saturday, 2026-01-31, at 02:00.\n",
+    ]
+    assert re.fullmatch(
+        r"The run of patch-night has started.\nFollow it: nanny-ops rollout show rollout-\w{8} --watch\n",
+        run("run patch-night").stdout,
+    )

@@ -98,3 +98,20 @@ def test_empty_list_suggests_which_filters_to_drop() -> None:
     assert "No snapshots found with --state made --kind backup. Leave out one of these" in " ".join(said.split())
     assert "Try --all: include removed ones." in said
     assert "Only the team ops was asked." in said
+
+
+@pytest.mark.parametrize(
+    ("noun", "option"),
+    [
+        ("patch", "--dry-run"),
+        ("reboot", "--yes"),
+        ("updates", "--security"),
+        ("image", "--guest"),
+        ("release-upgrade", "--state"),
+    ],
+)
+def test_the_help_of_a_noun_has_the_options_of_the_verb_that_may_be_left_out(noun: str, option: str) -> None:
+    said = CliRunner().invoke(operator.app, [noun, "--help"], prog_name="nanny-ops", env={"COLUMNS": "80"}).output
+    assert f"\n  {option} " in said
+    assert [words for words in ALL if words[0] == noun and words[1] not in said] == []
+    assert (len(said.splitlines()) <= SCREEN, max(map(len, said.splitlines())) <= 80) == (True, True), said
