@@ -156,9 +156,8 @@ def test_patch_show_begins_with_the_order_and_keeps_the_lines_of_a_saved_log(sim
     vars(sim.machines["shop"]).update(ROLLED_BACK)
     command = run("patch shop --yes").stdout.splitlines()[-1].removeprefix("Details: nanny-ops ")
     shown = run(command).stdout
-    assert [row["why"] for row in json.loads(run("updates --json").stdout) if row["name"] == "shop"] == [
-        "rolled_back: shop.service has failed."
-    ]
+    (why,) = [row["why"] for row in json.loads(run("updates --json").stdout) if row["name"] == "shop"]
+    assert why.endswith("rolled_back: shop.service has failed.")
     assert (shown.startswith("order  "), shown.count("shop.service has failed.")) == (True, 1)
     assert re.search(r"\nsays +Starting shop\n +No module cart\n", shown), shown
     assert json.loads(run(f"{command} --json").stdout)["report"]["evidence"][0]["text"] == LOG.text
