@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -94,12 +94,15 @@ class Site:
         _await(reported, f"the agent's report of guest {vmid}")
 
     @contextlib.contextmanager
-    def product(self, logs: Path, jobs: int) -> Iterator[None]:
-        """Run the control plane and the agent, which patch ``jobs`` guests at a time. Raises MachineError."""
+    def product(self, logs: Path, jobs: int, plane: Mapping[str, str] | None = None) -> Iterator[None]:
+        """Run the control plane and the agent, which patch ``jobs`` guests at a time. Raises MachineError.
+
+        ``plane`` has further variables for the control plane.
+        """
         for name in ("control-plane", "agent"):
             (logs / f"{name}.log").unlink(missing_ok=True)  # an earlier run's "ready" must not count
         with nursery(logs) as children:
-            self._start_plane(children, jobs)
+            self._start_plane(children, jobs, plane or {})
             self._start_agent(children)
             yield
 
@@ -109,13 +112,13 @@ class Site:
         answer = httpx.post(f"{URL}/api/auth/login", json=login, timeout=START, trust_env=False)
         return str(answer.raise_for_status().json()["access_token"])
 
-    def _start_plane(self, children: Children, jobs: int) -> None:
+    def _start_plane(self, children: Children, jobs: int, further: Mapping[str, str]) -> None:
         settings = {"NANNY_DATA_DIR": str(self.home / "control"), "NANNY_SURVEY_HOURS": "0", "NANNY_RATE_LIMITS": "off"}
         settings |= {"NANNY_PATCH_NODE_LIMIT": str(jobs), "NANNY_PATCH_STORAGE_LIMIT": str(jobs)}
         add = ("user", "add", "--local", "--email", EMAIL, "--role", "admin", "--password-stdin")
         self.run("nanny-ops", *add, stdin=self.password, **settings).check_returncode()
         serve = [str(BIN / "nanny-ops"), "serve", "--port", str(PORT)]
-        children.start("control-plane", serve, self.environ | settings).await_line("ready", START)
+        children.start("control-plane", serve, {**self.environ, **settings, **further}).await_line("ready", START)
 
     def _start_agent(self, children: Children) -> None:
         lab = self.lab.announcement()
@@ -124,7 +127,7 @@ class Site:
         files = {
             # The node is this machine, so the policy allows only the guests.
             "POLICY": f'operations = ["patch", "reboot", "restart", "prune"]\ntargets = {self.lab.real_vmids()}\n'
-            "images = true\n",
+            "images = true\nown_scripts = []\n",
             "ENROLLMENT_TOKEN": enrollment.stdout.split()[-1],
             "PVE_TOKEN": f"{lab['admin_token_id']}={lab['admin_token_secret']}\n",
         }

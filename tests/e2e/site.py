@@ -21,6 +21,7 @@ from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import AgentProcess
 from tests.e2e.cutting_proxy import CuttingProxy
 from tests.integration.control.conftest import make_server, sign_in
+from tests.support.next_version import next_version
 
 #: Seconds for one program in a container, and for an operation to reach its end.
 INSIDE, END = 60, 90
@@ -51,6 +52,8 @@ class Site:
     agent_settings: dict[str, str] = field(default_factory=dict)
     #: Start the installed programs, which can be found by their command lines.
     installed: bool = False
+    #: Run a control plane that is one version ahead of the agents.
+    ahead: bool = False
     posts: list[Post] = field(default_factory=list)
     people: dict[str, httpx.Client] = field(default_factory=dict)
 
@@ -58,7 +61,9 @@ class Site:
         """Nothing runs yet."""
         self.directory.mkdir(parents=True)
         self.server = make_server(self.directory / "data", **self.plane_settings)
-        self.server.installed = self.installed
+        self.server.installed = self.installed or self.ahead
+        if self.ahead:
+            self.server.env |= next_version(self.directory / "next")
 
     @property
     def operator(self) -> httpx.Client:

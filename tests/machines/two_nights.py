@@ -1,6 +1,7 @@
 """Play two runs of a careful schedule on real containers, and write what its admin and its users see.
 
 ``python -m tests.machines.two_nights HOME`` runs in the namespaces of ``benchmarks._verdicts.site.run_apart``.
+The node runs no own scripts, and the control plane is one version ahead of its agent.
 """
 
 import json
@@ -18,6 +19,7 @@ from benchmarks._verdicts.trial import READY, Guest
 from nanny_ops.lab.guests.service_image import service_image
 from nanny_ops.lab.images.image import cache_dir
 from tests.fakes.receiver import Mailbox, serve_mail
+from tests.support.next_version import next_version
 
 #: A package that is no part of Redis breaks it, among 21 innocent ones, of which it loads one.
 SCENARIOS = ("unknown-directive", "ordinary")
@@ -41,7 +43,7 @@ def main(home: Path) -> None:
     scenarios, image = {one.name: one for one in load_all()}, service_image(cache_dir(dict(os.environ)))
     with (
         site(home, len(SCENARIOS)) as opened,
-        opened.product(home, len(SCENARIOS)),
+        opened.product(home, len(SCENARIOS), next_version(home / "next")),
         serve_mail() as mailbox,
         (home / "guests.log").open("w", buffering=1) as log,
         ThreadPoolExecutor() as pool,

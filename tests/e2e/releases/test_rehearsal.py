@@ -31,14 +31,19 @@ GOOD, HARMFUL = "keepalive_requests 50;\n", "keep_alive yes;\n"
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    """An installation whose node allows rehearsals; its guest has the first version of the package."""
+    """An installation whose node allows rehearsals and no own scripts, with a newer control plane.
+
+    Its guest has the first version of the package.
+    """
     home = tmp_path_factory.mktemp("rehearsal")
-    (home / "policy.toml").write_text('operations = ["patch", "reboot", "prune"]\nrehearsals = true\n')
+    (home / "policy.toml").write_text(
+        'operations = ["patch", "reboot", "prune"]\nrehearsals = true\nown_scripts = []\n'
+    )
     with release_lab(home, ANY_PHP) as (guest,):
         allow_clones(guest.lab)
         guest.lab.cluster.update(guest.vmid, onboot=1, protection=1)
         settings = {"NANNY_AGENT_POLICY_FILE": str(home / "policy.toml")}
-        made = Site(guest.lab, home / "site", guest.lab.nodes, agent_settings=settings)
+        made = Site(guest.lab, home / "site", guest.lab.nodes, agent_settings=settings, ahead=True)
         try:
             made.open()
             offer(made, GOOD).sh(f"apt-get -q update; apt-get -qy install {PACKAGE}")
@@ -61,11 +66,15 @@ def offer(site: Site, settings: str) -> ReleaseGuest:
     return guest
 
 
-def patch(site: Site, *more: str) -> tuple[int, str]:
-    """Type the command of the manual, and return its exit code and output."""
+def patch(site: Site) -> tuple[int, str]:
+    """Type the command of the manual."""
+    return typed(site, *shlex.split(COMMANDS[-1]), "--yes")
+
+
+def typed(site: Site, *argv: str) -> tuple[int, str]:
+    """Return the exit code and the output of a command."""
     token = site.operator.headers["Authorization"].removeprefix("Bearer ")
     environ = {"PATH": str(Path(sys.executable).parent), "NANNY_URL": site.server.url, "NANNY_TOKEN": token}
-    argv = [*shlex.split(COMMANDS[-1]), "--yes", *more]
     done = subprocess.run(argv, input="", env=environ, capture_output=True, text=True, timeout=PATCH)
     return done.returncode, done.stdout + done.stderr
 
@@ -92,8 +101,9 @@ def test_a_harmful_patch_is_caught_on_the_clone_and_the_original_is_left_as_it_w
     assert (state(guest), guest.page(), leftovers(site.lab)) == (before, f"8.2: {DATA}", [])
 
 
-def test_a_good_patch_reaches_the_original_with_the_version_of_the_clone(site: Site) -> None:
+def test_a_good_patch_reaches_the_original_with_the_version_of_the_clone_and_can_be_undone(site: Site) -> None:
     guest = offer(site, GOOD)
+    before = guest.sh("dpkg-query -W")
     code, said = patch(site)
     order = last_patch(site)
     rehearsal = order["report"]["rehearsal"]
@@ -101,6 +111,10 @@ def test_a_good_patch_reaches_the_original_with_the_version_of_the_clone(site: S
     assert rehearsal["versions"] == [guest.sh(f"dpkg-query -W -f '${{Package}}=${{Version}}' {PACKAGE}")]
     assert [package["name"] for package in order["package_list"]] == [PACKAGE]
     assert (guest.page(), leftovers(site.lab)) == (f"8.2: {DATA}", [])
+    snapshot = order["report"]["protection"]["name"]
+    until(lambda: snapshot in [row["name"] for row in site.rows("/api/snapshots")], "the snapshot is reported")
+    code, said = typed(site, "nanny-ops", "snapshot", "rollback", snapshot, "--yes")
+    assert (code, guest.sh("dpkg-query -W")) == (0, before), said
 
 
 def test_no_clone_is_left_when_agent_and_job_are_killed_while_it_runs(site: Site) -> None:

@@ -23,12 +23,12 @@ STATE = "dpkg-query -W; cat /etc/apt/sources.list /etc/apt/sources.list.d/*; ls 
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    """An installation whose node allows release upgrades."""
+    """An installation whose node allows release upgrades and no own scripts, with a newer control plane."""
     home = tmp_path_factory.mktemp("releases")
-    (home / "policy.toml").write_text('operations = ["patch", "release-upgrade"]\n')
+    (home / "policy.toml").write_text('operations = ["patch", "release-upgrade"]\nown_scripts = []\n')
     with release_lab(home, ANY_PHP) as (guest,):
         settings = {"NANNY_AGENT_POLICY_FILE": str(home / "policy.toml")}
-        made = Site(guest.lab, home / "site", guest.lab.nodes, agent_settings=settings)
+        made = Site(guest.lab, home / "site", guest.lab.nodes, agent_settings=settings, ahead=True)
         try:
             made.open()
             until(lambda: made.rows("/api/proxmox/guests"), "the guests are reported")

@@ -1,6 +1,7 @@
 """Check two guests and roll an image out to them, while its tag moves after the canary; write what the admin sees.
 
 ``python -m tests.integration.applications.moving_tag HOME`` runs in the namespaces of ``benchmarks._verdicts.site``.
+The node runs no own scripts, and the control plane is one version ahead of its agent.
 """
 
 import json
@@ -19,6 +20,7 @@ from nanny_ops.lab.guests.docker_image import REGISTRY, docker_image, equip
 from nanny_ops.lab.guests.registry import ADDRESS, FOLDER
 from nanny_ops.lab.images.image import cache_dir
 from tests.support.docker_lab import READY, DockerGuest
+from tests.support.next_version import next_version
 
 COMPOSE = f"services:\n  web: {{image: '{ADDRESS}/app', network_mode: none}}\n"
 #: A repository without updates; a check of a guest that has none is only partly done.
@@ -103,7 +105,7 @@ def main(home: Path) -> None:
     with site(home, 2) as plain, registry_of_the_control_plane(image, home) as log:
         opened = AskingSite(plain.lab, plain.home, plain.password)
         guests = [boot(opened, vmid, image) for vmid in opened.lab.real_vmids()]
-        with opened.product(home, 2):
+        with opened.product(home, 2, next_version(home / "next")):
             seen = play(opened, guests)
         (home / "seen.json").write_text(json.dumps(seen | {"requests": log.read_text()}))
 
