@@ -13,6 +13,7 @@ from nanny_ops.cli.node import main as node
 from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.support.command_group import HELP_ALL, entry
 from nanny_ops.helper import app as helper
+from nanny_ops.installer import options as installer
 from tools import ROOT, generated_page
 from tools.generated_page import cell
 
@@ -53,6 +54,8 @@ def render() -> str:
         parts.append(f"\n### nanny-agent {name}\n\n{_sentence(parser.description)}\n\n{_table(_actions(parser))}")
     parser = helper.build_parser()
     parts.append(f"\n## nanny-agent-helper\n\n{_sentence(parser.description)}\n\n{_table(_actions(parser))}")
+    parser = installer.build_parser()
+    parts.append(f"\n## ./run install\n\n{_sentence(parser.description)}\n\n{_table(_actions(parser))}")
     return "".join(parts).replace("\n\n\n", "\n\n").rstrip("\n") + "\n"
 
 
@@ -75,7 +78,7 @@ def _actions(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str]]:
             continue
         if (action.help or "").endswith(SETTING):
             continue
-        value = "" if action.nargs == 0 else str(action.metavar or action.dest).upper()
+        value = "" if action.nargs == 0 else str(action.metavar or action.dest.upper())
         yield " ".join(filter(None, (", ".join(action.option_strings), value))), action.help or ""
 
 

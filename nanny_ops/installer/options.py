@@ -63,7 +63,7 @@ class Options:
 
 def parse(argv: Sequence[str], stdin: TextIO) -> Options:
     """Read the command line, and the password if it is on ``stdin``. Raises SettingsError."""
-    values = vars(_parser().parse_args(argv))
+    values = vars(build_parser().parse_args(argv))
     if values.pop("password_stdin", False):
         values["password"] = stdin.readline().rstrip("\r\n").removeprefix("\ufeff")
         if len(values["password"]) < SHORTEST_PASSWORD:
@@ -121,7 +121,8 @@ def level(text: str) -> str:
     return text.lower()
 
 
-def _parser() -> argparse.ArgumentParser:
+def build_parser() -> argparse.ArgumentParser:
+    """Return the options of ``./run install``."""
     parser = argparse.ArgumentParser(
         prog="./run install",
         description="Install and start the control plane, or upgrade it after a backup. On a node of Proxmox VE it "

@@ -17,7 +17,10 @@ BLOCK = re.compile(r"^```\w*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 COMMON = {"--help", "--help-all", "--json", "--wide", "--limit", "--team", "--ca-file", "--install-completion"}
 #: The nouns whose verb may be left out.
 VERBS = {"patch": "now", "reboot": "now", "node patch": "run", "updates": "list"}
-COMMANDS = {part.partition("\n")[0]: set(OPTION.findall(part)) for part in REFERENCE.read_text().split("\n### ")[1:]}
+COMMANDS = {
+    part.partition("\n")[0]: set(OPTION.findall(part.partition("\n## ")[0]))
+    for part in REFERENCE.read_text().split("\n### ")[1:]
+}
 
 
 def mistake(line: str) -> str:

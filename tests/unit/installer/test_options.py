@@ -52,8 +52,8 @@ def test_the_manual_has_every_option(capsys: pytest.CaptureFixture[str]) -> None
     with pytest.raises(SystemExit):
         parse("--help")
     listed = {word.strip("[],;") for word in capsys.readouterr().out.split() if word.startswith("--")} - {"--help"}
-    page = (ROOT / "docs/reference/installation.md").read_text()
-    assert [option for option in sorted(listed) if f"`{option}" not in page] == []
+    page = (ROOT / "docs/reference/commands.md").read_text().partition("## ./run install")[2]
+    assert [option for option in sorted(listed) if option not in page] == []
 
 
 def test_a_question_is_asked_again_and_needs_its_option_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
