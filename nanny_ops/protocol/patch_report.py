@@ -300,6 +300,12 @@ class PatchReport:
     #: Further notes, such as warnings of the script.
     notes: Annotated[list[Sentence], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
+    def snapshot_name(self) -> str | None:
+        """Return the snapshot from before this job; empty if it has none any more, and None if it does not say."""
+        if (shield := self.protection) is None:
+            return None
+        return shield.name if shield.kind == "snapshot" and shield.kept and not shield.removed_since else ""
+
     def to_restart(self) -> list[str]:
         """Return the services that still use replaced files, each with the reason why this job has left it."""
         return [service.describe() for service in self.stale if service.name != "init"] or self.services

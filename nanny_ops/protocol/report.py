@@ -84,6 +84,8 @@ class ReportSummary:
     started_at: str
     #: Whether it is about a rollout of one target without a schedule, as ``nanny-ops patch GUEST`` starts it.
     single: bool = False
+    #: False for a plan that has not begun, such as one that awaits its approval.
+    begun: bool = True
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -100,11 +102,22 @@ class WorkReport(ReportSummary):
     targets: list[ReportTarget]
     #: The number of targets by the level of their verdict, the worst first.
     verdict_counts: dict[str, int] = field(default_factory=dict)
+    #: What people get first: each target once, in few lines. Empty from a control plane before 0.4.0.
+    summary: list[ReportSection] = field(default_factory=list)
+
+    def in_brief(self) -> list[ReportSection]:
+        """Return the shortest form that it has."""
+        return self.summary or shorten(self.sections)
+
+
+def newest(summaries: Sequence[ReportSummary]) -> ReportSummary | None:
+    """Return the newest report of work that has begun, if there is one; else the newest."""
+    return min(summaries, key=lambda summary: not summary.begun, default=None)
 
 
 def last_night(summaries: Sequence[ReportSummary]) -> ReportSummary | None:
-    """Return the newest report that is not about a single patch, if there is one; else the newest."""
-    return min(summaries, key=lambda summary: summary.single, default=None)
+    """Return the newest report that is not about a single patch, if there is one; else as :func:`newest`."""
+    return min(summaries, key=lambda summary: (not summary.begun, summary.single), default=None)
 
 
 def shorten(sections: Sequence[ReportSection]) -> list[ReportSection]:
@@ -112,8 +125,8 @@ def shorten(sections: Sequence[ReportSection]) -> list[ReportSection]:
     return [replace(section, items=_shorten(section.brief or section.items), brief=[]) for section in sections]
 
 
-def as_text(sections: Sequence[ReportSection], address: str) -> str:
-    """Write sections as plain text; ``address`` is the control plane's. Only what needs attention has links."""
+def as_text(sections: Sequence[ReportSection], address: str, width: int = WIDTH) -> str:
+    """Write sections as plain text; ``address`` is the control plane's. Advice and general warnings have links."""
     blocks = []
     for section in sections:
         lines = [section.heading.upper()]
@@ -121,8 +134,10 @@ def as_text(sections: Sequence[ReportSection], address: str) -> str:
             head = f"{item.name} ({item.place})" if item.place else item.name
             if item.status:
                 head += f": {item.status}"
-            lines += [_wrap(head, "- "), *(_wrap(line, "  ") for line in (*item.lines, item.advice) if line)]
-            lines += [f"  {address}{item.path}"] if item.path and item.advice else []
+            lines.append(_wrap(head, "- ", width))
+            lines += [_wrap(line, "  ", width) for line in (*item.lines, item.advice) if line]
+            if item.path and (item.advice or (item.tone == "warn" and not item.status)):
+                lines.append(f"  {address}{item.path}")
         blocks.append("\n".join(lines))
     return "\n\n".join(blocks)
 
@@ -156,7 +171,7 @@ def merge(group: list[ReportItem]) -> ReportItem:
     return replace(group[0], name=name, place="", lines=[names, *group[0].lines], advice=advice, path="")
 
 
-def _wrap(text: str, indent: str) -> str:
+def _wrap(text: str, indent: str, width: int) -> str:
     return fill(
-        text, WIDTH, initial_indent=indent, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
+        text, width, initial_indent=indent, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
     )

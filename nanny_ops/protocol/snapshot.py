@@ -7,6 +7,8 @@ from typing import Literal
 
 #: Prefix of the names of snapshots that nanny-ops creates.
 PREFIX = "nanny-"
+#: What follows it in the name of the snapshot from which a rehearsal makes its clone.
+REHEARSAL = "rehearsal-"
 _MAKER = re.compile(r"Made before operation ([A-Za-z0-9][A-Za-z0-9._-]{0,127});")
 
 SnapshotKind = Literal["snapshot", "backup"]

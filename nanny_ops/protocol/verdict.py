@@ -52,6 +52,7 @@ class Code(NamedTuple):
 
 
 _ROLL_BACK = "`nanny-ops snapshot rollback GUEST`"
+_SHOW = "`nanny-ops patch show ORDER`"
 _OUTCOME_LEVELS: dict[Outcome, Level] = {
     **dict.fromkeys((Outcome.UNHEALTHY, Outcome.ROLLBACK_FAILED, Outcome.QUARANTINED), "degraded"),
     Outcome.NOT_REBOOTED: "degraded",
@@ -84,6 +85,12 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "lost a service",
         "It has lost a service since its patch.",
         f"Unless that is intended, repair it, or go back with {_ROLL_BACK}.",
+    ),
+    "check_worse": Code(
+        "degraded",
+        "with a worse check",
+        "One of its own checks is worse than before its patch.",
+        f"Repair what the check names, or go back with {_ROLL_BACK}.",
     ),
     "would_not_start": Code(
         "degraded",
@@ -133,8 +140,8 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     "reboot_unknown": Code(
         "warning",
         "perhaps in need of a reboot",
-        "It was not rebooted, since it does not report whether that is required.",
-        "Reboot it, or choose `--reboot always` or `--reboot never` for it.",
+        "There was no reboot, since the system does not report whether it needs one.",
+        "Reboot by hand, or choose `--reboot always` or `--reboot never`.",
     ),
     "restart_required": Code(
         "warning",
@@ -146,19 +153,19 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "warning",
         "with security updates left",
         "Security updates were left.",
-        "Install them, or remove the holds that keep them back.",
+        f"{_SHOW} says why each was left.",
     ),
     "updates_withheld": Code(
         "warning",
         "with all updates withheld",
         "It has updates, and none was installed.",
-        "`nanny-ops patch show ORDER` says why each was left.",
+        f"{_SHOW} says why each was left.",
     ),
     "images_left": Code(
         "warning",
         "with images left",
         "Images were not updated.",
-        "`nanny-ops patch show ORDER` says why each was left.",
+        f"{_SHOW} says why each was left.",
     ),
     "not_verified": Code(
         "warning",
@@ -194,7 +201,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "warning",
         "with work left after the upgrade",
         "Its release upgrade has left something to do.",
-        "`nanny-ops patch show ORDER` says how.",
+        f"{_SHOW} says how.",
     ),
     "left_out": Code("warning", "left out", "It could not be patched.", "Fix what the reason names, or exclude it."),
     "queued": Code("pending", "not started", "Its next step has not started."),
@@ -205,8 +212,10 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
 _UNFAMILIAR = _OF_OUTCOMES["unknown"]._replace(sentence="This release does not know its result.", remedy="Check it.")
 #: Codes whose detail would repeat what broke, among much else.
 _TOLD_BY_BREAKAGE = frozenset(
-    {"rehearsal_failed", "rolled_back", "unhealthy", "service_lost", "would_not_start", "failed_later"}
+    {"rehearsal_failed", "rolled_back", "unhealthy", "service_lost", "check_worse", "would_not_start", "failed_later"}
 )
+#: Words with which a node begins a text for the middle of a sentence; any other may be a name, whose case must stay.
+_SMALL_WORDS = frozenset({"the", "page", "socket", "it", "its"})
 #: How sure it is that a package has broken a target, by the reason for the suspicion.
 CERTAINTY = {
     "named": "very likely: the error names a part of it",
@@ -239,7 +248,8 @@ class VerdictReason:
         """Return its sentence with the names that the detail lacks, and the detail."""
         names = first_of([name for name in self.names if name not in self.detail], NAMED)
         sentence = f"{self.entry.sentence.removesuffix('.')}: {names}." if names else self.entry.sentence
-        return f"{sentence} {self.detail}".strip()
+        detail = _capitalized(self.detail)
+        return detail if sentence in detail else f"{sentence} {detail}".strip()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -265,7 +275,9 @@ class Breakage:
 
     def lines(self) -> list[str]:
         """Return a line for each part that is known."""
-        return [text for text in (self.what, self.line and f"{self.subject} said: {self.line}", self.suspect) if text]
+        is_told = self.line.rstrip(".") in self.what
+        said = "" if is_told else f'{self.subject} said: "{self.line}"'
+        return [text for text in (_capitalized(self.what), said, self.suspect) if text]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -313,16 +325,33 @@ class TargetVerdict:
         return [*self.headlines(), *self.further()]
 
     def further(self) -> list[str]:
-        """Return a line for each reason but the first."""
-        return [reason.describe() for reason in self.reasons[1:]]
+        """Return a line for each reason but the first, without a detail that an earlier line has."""
+        told, lines = " ".join(self.headlines()).lower(), []
+        for reason in self.reasons[1:]:
+            is_told = bool(reason.detail) and reason.detail.rstrip(".").lower() in told
+            is_told |= reason.code == Outcome.ROLLED_BACK and self.breakage is not None
+            lines.append(reason.entry.sentence if is_told else reason.describe())
+            told += lines[-1].lower()
+        return lines
 
-    def remedy(self, target: str, order_id: str) -> str:
-        """Return what to do about its reasons; ``target`` is ``host`` or a guest such as ``lxc:101``."""
-        texts = dict.fromkeys(reason.entry.remedy for reason in self.reasons if reason.entry.remedy)
-        vmid = target.partition(":")[2]
-        if target.startswith("host") or self.reason("no_protection"):  # there is no snapshot to go back to
-            texts = dict.fromkeys("Check and repair it." if _ROLL_BACK in text else text for text in texts)
-        return " ".join(texts).replace("GUEST", vmid).replace("ORDER", order_id or "ORDER").replace("`", "'")
+    def remedy(self, target: str, order_id: str, snapshot: str | None = None, *, is_shown: bool = False) -> str:
+        """Return what to do about its reasons; ``target`` is ``host`` or a guest such as ``lxc:101``.
+
+        ``snapshot`` is that of its patch: empty if there is none, and None if unknown. Without it the advice names the
+        guest, which means its newest snapshot. With ``is_shown`` the reader looks at the order, and is not sent there.
+        """
+        remedies = [reason.entry.remedy for reason in self.reasons if reason.entry.remedy]
+        if is_shown:
+            remedies = [text for text in remedies if not text.startswith(_SHOW)]
+        if target.startswith("host") or self.reason("no_protection") or snapshot == "":
+            remedies = ["Check and repair it." if _ROLL_BACK in text else text for text in remedies]
+        vmid, text = target.partition(":")[2], " ".join(dict.fromkeys(remedies))
+        text = text.replace("snapshot rollback GUEST", f"snapshot rollback {snapshot or vmid}")
+        return text.replace("GUEST", vmid).replace("ORDER", order_id or "ORDER").replace("`", "'")
+
+
+def _capitalized(text: str) -> str:
+    return text[0].upper() + text[1:] if text.partition(" ")[0] in _SMALL_WORDS else text
 
 
 def count(verdicts: Iterable[TargetVerdict]) -> dict[str, int]:

@@ -20,9 +20,16 @@ from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.store import caveat_store
+from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.schedules import work
+from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import Finding
@@ -62,6 +69,9 @@ class Overview:
     cves: cve_attention.CveAttention
     #: Open and muted findings.
     findings: list[Finding]
+    holds: ChosenHolds
+    #: By the id of an order above: the rollout that it has halted, and whether the schedule goes on by itself.
+    halts: dict[str, tuple[Rollout, bool]]
 
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
@@ -75,6 +85,9 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
     doubtful = caveat_store.doubtful(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
+    stopped = [row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]]
+    halts = _halts(tx, stopped, {order.id for order in (*failures, *doubtful[:MAX_SHOWN])})
+    excluded = {key for team_id in {one.team_id for one in schedules} for key in schedule_cover.excluded(tx, team_id)}
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -82,7 +95,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
         agents=_shown(tx, active, settings, now),
         hosts=patch_status.assess(tx, active, (), (), now),
-        rollouts=[row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]],
+        rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
         maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         failures=order_history.with_names(tx, failures),
@@ -93,7 +106,21 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         policy_warnings=policy_store.warnings(tx, person.teams),
         cves=cve_attention.load(tx, person, settings, now),
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
+        holds=ChosenHolds(tx, person.teams, settings, now, excluded),
+        halts=halts,
     )
+
+
+def _halts(tx: Tx, stopped: list[Rollout], shown: set[str]) -> dict[str, tuple[Rollout, bool]]:
+    """Return the rollouts that were halted by one of the orders that are shown."""
+    found = {}
+    for rollout in stopped:
+        causes = [key for target in rollout_halt.causes(tx, rollout.id) for key in target.orders.values()]
+        if cause := next((key for key in causes if key in shown), None):
+            schedule_id, order = rollout_store.get(tx, rollout.id).schedule_id, order_store.find(tx, rollout.id)
+            schedule = schedule_store.get(tx, schedule_id) if schedule_id else None
+            found[cause] = rollout, bool(schedule and order and work.is_replaced(tx, schedule, order))
+    return found
 
 
 def _shown(tx: Tx, active: list[agent_store.Agent], settings: Settings, now: datetime) -> list[Agent]:

@@ -70,7 +70,9 @@ def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], no
         for row in rows.values():
             _compare(tx, row, item, now)
         for name, listed in item.snapshots.items():
-            if name.startswith(protocol.PREFIX) and name not in rows:
+            # Its node removes the snapshot of a rehearsal with the clone, and the verdict says if it cannot.
+            is_rehearsal = name.startswith(protocol.PREFIX + protocol.REHEARSAL)
+            if name.startswith(protocol.PREFIX) and name not in rows and not is_rehearsal:
                 _claim(tx, place, agent_id, item, listed, now)
 
 

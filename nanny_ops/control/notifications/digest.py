@@ -40,7 +40,7 @@ def of_subject(
         return None
     path = f"/console/reports/{report.id}"
     made = message.of_sections(
-        "digest", stamp(event.at), report.severity, report.title, report.lead, report.sections, address, path
+        "digest", stamp(event.at), report.severity, report.title, report.lead, report.in_brief(), address, path
     )
     problems = [child for child in children if _result(child) != "succeeded"]
     data = {
@@ -60,7 +60,7 @@ def _message_id(target_id: str, report: WorkReport, children: Sequence[Child]) -
     failed = sorted(
         item.name
         for item in report.targets
-        if item.result == Result.FAILED_LATER or (item.verdict and item.verdict.reason("failed_later"))
+        if item.result == Result.FAILED_LATER or (item.verdict and item.verdict.reason("failed_later", "check_worse"))
     )
     return f"msg-{uuid.uuid5(uuid.NAMESPACE_URL, repr([target_id, report.id, ran, failed]))}"
 

@@ -181,6 +181,8 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
         lines = package_lines(security, others, removed)
     elif kind == "investigation" and outcome in GOOD:
         lines = _diagnosis(tx, order_id)
+    elif detail.get("release") and outcome == Outcome.REFUSED:
+        lines = []  # its reason has the remedy, and that of the outcome is about policies
     elif "agent_id" in detail and outcome not in GOOD and outcome in _OUTCOMES:
         lines = [_OUTCOMES[outcome].remedy.replace("ORDER", order_id).replace("`", "'")]
     if counts := {level: n for level, n in detail.get("verdict_counts", {}).items() if TONES[level] in {"bad", "warn"}}:

@@ -20,6 +20,8 @@ from nanny_ops.protocol.text.clock import stamp
 
 #: Items that the short form names, and the characters of each; Pushover takes 1,024 in all.
 SHORT_ITEMS, SHORT_LINE = 4, 160
+#: Columns of a mail's text. A phone wraps it by itself, and would break wrapped lines a second time.
+UNWRAPPED = 900
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,14 +60,14 @@ def of_sections(
 ) -> Message:
     """Return a report of any kind, which is sent by itself and as HTML; ``path`` is its page in the console.
 
-    The short form has the troubles in the first section, and the last section if that is one item without lines.
+    The short form has the troubles of all sections, and the last item if that has no lines.
     """
     brief = shorten(sections)
     values = {"title": title, "lead": lead, "tone": TONE_OF[severity], "address": address, "path": path}
     return replace(
         _message(kind, at, severity, title, []),
         url=address + path,
-        body=f"{lead}\n\n{as_text(brief, address)}".strip(),
+        body=f"{lead}\n\n{as_text(brief, address, UNWRAPPED)}".strip(),
         html=_template().render(sections=brief, **values),
         short="\n".join([lead, *_short_lines(sections)]),
     )
@@ -94,7 +96,7 @@ def _message(kind: str, at: str, severity: Severity, title: str, lines: Sequence
 
 
 def _short_lines(sections: Sequence[ReportSection]) -> list[str]:
-    troubles = [item for section in sections[:1] for item in section.items if item.tone in {"bad", "warn"}]
+    troubles = [item for section in sections for item in section.items if item.tone in {"bad", "warn"}]
     names = [f"{item.name} {item.status}" if item.status else item.name for item in troubles]
     lines = [f"- {name}. {''.join(item.lines[:1])}" for name, item in zip(names, troubles, strict=True)]
     lines = lines[:SHORT_ITEMS]
@@ -102,9 +104,8 @@ def _short_lines(sections: Sequence[ReportSection]) -> list[str]:
         lines[1:1] = troubles[0].lines[1 : troubles[0].headlines]
     lines = [line.strip() if len(line) <= SHORT_LINE else f"{line[: SHORT_LINE - 1]}…" for line in lines]
     lines += [f"and {len(troubles) - SHORT_ITEMS:,} more"] if troubles[SHORT_ITEMS:] else []
-    return lines + [
-        item.name for section in sections[-1:] for item in section.items[-1:] if not item.place + "".join(item.lines)
-    ]
+    last = [item for section in sections[-1:] for item in section.items[-1:] if item.tone == "plain"]
+    return lines + [item.name for item in last if not (item.place or item.lines or item.status)]
 
 
 @cache

@@ -16,7 +16,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.fleet_events import subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
-from nanny_ops.control.notifications import digest, message, rule, sender
+from nanny_ops.control.notifications import chosen, digest, message, rule, sender
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.store import Delivery, Target
@@ -52,6 +52,8 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
     )
     # The state of work is read as it is now, so only its last event matters.
     last = {work.id: (work, event) for event, work in found if work}
+    if len(found) == READ_BATCH:  # the report would go out now, and the end of its work as a second message later
+        last = {key: (work, event) for key, (work, event) in last.items() if not _ends_later(work, event)}
     reports = {
         key: report
         for key, (work, event) in last.items()
@@ -62,13 +64,20 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
         report, record = reports.get(work.id) if work else None, rule.with_plan(tx, event)
         # A person needs no second mail on the end of the work that a report is about; a program may.
         is_in_report = report is not None and target.type == "apprise" and "operation_id" not in record["detail"]
-        if rule.wants(tx, target, record) and not is_in_report:
+        judged = chosen.without_holds(tx, target.team_id, record, settings, now) if target.type == "apprise" else record
+        if rule.wants(tx, target, judged) and not is_in_report:
             messages.append(message.of_event(tx, event, record, address))
         if work and report and event is last[work.id][1]:
             messages.append(report)
     if found:
         notification_store.enqueue(tx, target.id, [asdict(item) for item in messages], now)
         notification_store.change(tx, target, last_seq=found[-1][0].seq)
+
+
+def _ends_later(work: Subject, event: Event) -> bool:
+    """Return whether an event is of a single order, and the event of its parent's end is yet to be read."""
+    ended_at = work.parent.finished_at if work.parent else None
+    return "operation_id" in event.payload["record"]["detail"] and ended_at is not None and event.at <= ended_at
 
 
 def _report(

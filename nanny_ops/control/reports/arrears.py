@@ -18,6 +18,8 @@ from nanny_ops.protocol.verdict import PASSED
 
 #: Runs without a patch after which a target is named, and the targets and CVEs that a line names.
 RUNS, NAMED = 3, 10
+BEHIND = f"Not patched for {RUNS} runs or more."
+ADVICE = "Remove the cause, or exclude it from the schedule."
 
 
 def overdue_cves(tx: Tx, reader: Person, settings: Settings, now: datetime) -> Iterator[ReportItem]:
@@ -33,15 +35,15 @@ def overdue_cves(tx: Tx, reader: Person, settings: Settings, now: datetime) -> I
         )
 
 
-def unpatched(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -> Iterator[ReportItem]:
-    """Yield an item for the targets of a schedule that neither this run nor the ones before have patched."""
-    behind = [item for item in targets if item.verdict and item.verdict.level not in {*PASSED, "skipped"}]
-    behind += [item for item in targets if item.verdict and item.verdict.reason("left_out")]
-    if not behind or subject.run is None:
-        return
+def behind(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -> set[tuple[str, str]]:
+    """Return target and name of those of a schedule that neither this run nor the ones before have patched."""
+    missed = [item for item in targets if item.verdict and item.verdict.level not in {*PASSED, "skipped"}]
+    missed += [item for item in targets if item.verdict and item.verdict.reason("left_out")]
+    if not missed or subject.run is None:
+        return set()
     earlier = report_store.earlier_runs(tx, subject.run, RUNS - 1)
     if len(earlier) < RUNS - 1:
-        return
+        return set()
     # The oldest of these runs that had a plan tells the targets that were there from those that are new.
     known: set[tuple[str, str]] = set()
     patched: set[tuple[str, str]] = set()
@@ -49,7 +51,12 @@ def unpatched(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -> Iter
         rows, left_out = rollout_store.names_in_plan(tx, rollout_id)
         known = {_key(row.target, row.name) for row in rows} | {(item["target"], item["name"]) for item in left_out}
         patched |= {_key(row.target, row.name) for row in rows if rollout_verdict.of(row).level in PASSED}
-    if found := [item for item in behind if (item.target, item.name) in known - patched]:
+    return {(item.target, item.name) for item in missed} & (known - patched)
+
+
+def unpatched(found: Sequence[ReportTarget]) -> Iterator[ReportItem]:
+    """Yield an item for the targets that are behind, if there are any."""
+    if found:
         number = guests_and_hosts(len(found), sum(item.target == "host" for item in found))
         yield ReportItem(
             name=f"Not patched for {RUNS} runs or more: {number}",

@@ -14,6 +14,7 @@ from nanny_ops.protocol.report import ReportItem, guests_and_hosts
 from nanny_ops.protocol.text.plural import counted, first_of
 
 HEADING = "CVEs closed"
+STILL_OPEN = "fix installed, still open"
 
 
 def items(tx: Tx, team_id: str, patches: Sequence[Child]) -> Iterator[ReportItem]:
@@ -23,7 +24,7 @@ def items(tx: Tx, team_id: str, patches: Sequence[Child]) -> Iterator[ReportItem
         yield replace(_item(closed), status="closed", tone="ok")
     if waiting := [row for row in found if row.closed_at is None]:
         advice = "The old code may still run. 'nanny-ops cve show CVE' says what to restart."
-        yield replace(_item(waiting), status="fix installed, still open", tone="warn", advice=advice)
+        yield replace(_item(waiting), status=STILL_OPEN, tone="warn", advice=advice)
     # Matching follows a patch within minutes, but a message may be sent before.
     began = {patch.place: patch.started_at for patch in patches if patch.started_at}
     late = [
@@ -33,6 +34,15 @@ def items(tx: Tx, team_id: str, patches: Sequence[Child]) -> Iterator[ReportItem
     ]
     if late:
         yield ReportItem(name="Not evaluated yet", lines=[first_of(sorted(late), NAMED)], path="/console/cve-report")
+
+
+def brief(item: ReportItem) -> ReportItem:
+    """Return one of these items as a line of the summary."""
+    if not item.status:
+        return replace(item, name="The CVEs of some patches are not evaluated yet", lines=[])
+    if item.status == STILL_OPEN:
+        return replace(item, name=f"Open until a restart: {item.name}", status="", lines=[], advice="")
+    return replace(item, name=f"Closed: {item.name}", status="", lines=[])
 
 
 def _item(rows: Sequence[Exposure]) -> ReportItem:

@@ -1,7 +1,7 @@
 """The part of a report on what is left out or held back after failures, why, and what happens next."""
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.failure import held_versions
@@ -23,8 +23,42 @@ from nanny_ops.protocol.text.plural import counted
 
 HEADING = "Held back"
 #: What follows a halt, in place of the advice to resume.
-GOES_ON = "The next run of its schedule goes on without what has failed. To go on sooner, run the schedule now."
+GOES_ON = "The next run of its schedule goes on without what has failed; you can also start that now."
 UNTIL_NEWER = "A newer version is installed as soon as there is one."
+HOLDS = "/console/holds"
+
+
+@dataclass(frozen=True)
+class Spared:
+    """A version that has ``broken`` other targets, and the names of those that do not get it."""
+
+    version: Version
+    broken: str
+    names: list[str]
+
+    def item(self) -> ReportItem:
+        """Return its item in the full report."""
+        line = f"It is suspected of having broken {self.broken}, so it is not installed on {join_names(self.names)}."
+        return ReportItem(name=" ".join(self.version), status="held back", tone="warn", lines=[line, UNTIL_NEWER])
+
+    def brief(self) -> ReportItem:
+        """Return its line in the summary, where the target that it broke has the rest."""
+        others = counted(len(self.names), "other target")
+        return ReportItem(name=f"{held_versions.describe([self.version])} is held back on {others} too", path=HOLDS)
+
+
+@dataclass
+class HeldItems:
+    """What a report says of a team's failures."""
+
+    #: By target and name.
+    of_targets: dict[tuple[str, str], ReportItem] = field(default_factory=dict)
+    spared: list[Spared] = field(default_factory=list)
+    versions: set[Version] = field(default_factory=set)
+
+    def items(self) -> list[ReportItem]:
+        """Return all items."""
+        return [*self.of_targets.values(), *(one.item() for one in self.spared)]
 
 
 def with_outlook(tx: Tx, subject: Subject, stops: Iterable[ReportItem]) -> list[ReportItem]:
@@ -35,27 +69,30 @@ def with_outlook(tx: Tx, subject: Subject, stops: Iterable[ReportItem]) -> list[
     return found
 
 
-def items(tx: Tx, subject: Subject) -> list[ReportItem]:
+def find(tx: Tx, subject: Subject) -> HeldItems:
     """Return what the next run will leave out or hold back on the targets of a report, as it stands now."""
     if subject.parent is None or subject.parent.kind != "rollout" or not request_of(subject.parent).continues:
-        return []
+        return HeldItems()
     if not (held_back := HeldBack(tx, subject.team_id)).histories:
-        return []
+        return HeldItems()
     targets = rollout_store.target_page(tx, subject.parent_id, MAX_TARGETS, 0)[0]
     pending = {
         scope: rollout_plan_store.pending(tx, subject.team_id, scope) for scope in {row.scope for row in targets}
     }
-    found: list[ReportItem] = []
+    found = HeldItems()
     spared: dict[tuple[Version, str], list[str]] = {}
     for target in targets:
         own, packages = held_back.of(target.place), pending[target.scope].get(target.target, [])
+        if request_of(subject.parent).policy.security_only:  # it would not install the others anyway
+            packages = [item for item in packages if item.security]
         held = held_back.on(target.place, ((item.name, item.version) for item in packages))
-        found += _of_target(target, own, [item for item in packages if (item.name, item.version) in own.search.held])
+        suspects = [item for item in packages if (item.name, item.version) in own.search.held]
+        for item in _of_target(target, own, suspects):
+            found.of_targets[target_key.parse(target.target).in_order, target.name] = item
+        found.versions |= held.keys()
         for version in held.keys() - set(own.search.held):
             spared.setdefault((version, join_names(held[version])), []).append(target.name)
-    for (version, broken), names in sorted(spared.items()):
-        line = f"It is suspected of having broken {broken}, so it is not installed on {join_names(names)}."
-        found.append(ReportItem(name=" ".join(version), status="held back", tone="warn", lines=[line, UNTIL_NEWER]))
+    found.spared = [Spared(version, broken, names) for (version, broken), names in sorted(spared.items())]
     return found
 
 
@@ -93,5 +130,6 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     elif guessed:
         left = MAX_FAILURES - search.failures
         lines.append(f"The next runs try them in parts, and stop after at most {left} more of its patches have failed.")
-    lines.append(f"It gets all other updates. {UNTIL_NEWER}")
-    return ReportItem(name=name, status="updates held back", tone="warn", lines=lines, advice=advice)
+    release = f" 'nanny-ops hold remove {blamed[0][0]}' lets it try this one again." if len(blamed) == 1 else ""
+    lines.append(f"It gets all other updates, and a newer version as soon as there is one.{release}")
+    return ReportItem(name=name, status="updates held back", tone="warn", lines=lines, advice=advice, path=HOLDS)

@@ -10,7 +10,7 @@ from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 def left(item: ReportTarget, row: UpkeepRow, path: str) -> ReportItem:
     """Return the item of a guest whose packages are up to date, but not its images."""
-    status = "image updates" if row.state == "pending" else "unknown"
+    status = "image updates" if row.images and row.images.pending else "unknown"
     return ReportItem(name=item.name, place=place_of(item), status=status, lines=[row.why], path=path)
 
 

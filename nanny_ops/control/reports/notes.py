@@ -17,15 +17,16 @@ SENTENCES = {
     "rehearsed": "It was rehearsed on a clone.",
     "unproven": "The rehearsal proves nothing about {names}.",
     "checked": "Its services were checked after the patch, and were as healthy as before.",
-    "rechecked": "They were checked again before this report.",
-    "not_rechecked": "They were not checked again before this report.",
+    "rechecked": "Its services were checked again before this report.",
+    "not_rechecked": "Its services were not checked again before this report.",
     "images": "New images: {names}.",
     "restarted": "Restarted {names}.",
     "to_restart": "Restart required: {names}.",
-    "changed": "Since the patch: {names}.",
+    "changed": "Also noticed: {names}.",
     "untested_installed": "Installed though no canary had that version: {names}.",
     "tested_gone": "Left, since the tested version has gone: {names}.",
     "untested_left": "Left, since no canary had that version: {names}.",
+    "unrehearsed_left": "Left, since its clone did not get that version: {names}.",
     "too_new": "Left until the minimum age is reached: {names}.",
     "images_held": "Images held back: {names}.",
     "conffiles": "{files} to merge: {names}.",
@@ -59,7 +60,10 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
         "conffiles": list(report.conffiles),
     }
     for package in report.left:
-        named.setdefault(_LEFT.get(package.why, package.why), []).append(package.name)
+        kind = _LEFT.get(package.why, package.why)
+        if package.why == "newer_than_tested" and "rehearsed" in facts:
+            kind = "unrehearsed_left"
+        named.setdefault(kind, []).append(package.name)
     return facts | {kind: named[kind] for kind in SENTENCES if named.get(kind)}
 
 

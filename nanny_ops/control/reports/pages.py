@@ -6,7 +6,7 @@ from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.reports import api as report_api
-from nanny_ops.protocol.report import TONE_OF, last_night, shorten
+from nanny_ops.protocol.report import TONE_OF, last_night
 
 router = make_router()
 
@@ -32,5 +32,5 @@ async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -
     if not report_id:
         return visit.render("report.html", listed=listed, report=None)
     report = await report_api.get_report(report_id, visit.person, visit.control)
-    sections = report.sections if full else shorten(report.sections)
+    sections = report.sections if full else report.in_brief()
     return visit.render("report.html", listed=listed, report=report, sections=sections, tone=TONE_OF[report.severity])

@@ -1,101 +1,96 @@
-"""The section of a report on the patched targets: each by itself, and in brief with equal results together."""
+"""The patched targets of a report: each by itself, and in brief, where what they share stands once."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 
 from nanny_ops.control.reports import notes
 from nanny_ops.control.reports.results import DONE, Result
-from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, verdict_of
-from nanny_ops.protocol.report import (
-    MAX_ITEMS,
-    MAX_NAMES,
-    ReportItem,
-    ReportSection,
-    ReportTarget,
-    guests_and_hosts,
-    merge,
-)
+from nanny_ops.control.reports.target_item import item_of, names_of, package_lines, verdict_of
+from nanny_ops.protocol.report import ReportItem, ReportSection, ReportTarget
 from nanny_ops.protocol.text.plural import counted, first_of
 
-_CHANGED = (Result.PATCHED, Result.REBOOTED, Result.NOT_REBOOTED, Result.FAILED_LATER)
+HEADING = "Patched"
+CHANGED = (Result.PATCHED, Result.REBOOTED, Result.NOT_REBOOTED, Result.FAILED_LATER)
+#: Facts of a patch that went as planned; the brief form counts protection and checks, and omits the others.
+_ROUTINE = frozenset({"snapshot", "backup", "rehearsed", "checked", "rechecked", "restarted"})
 
 
 def section(targets: Sequence[ReportTarget]) -> ReportSection:
-    """Return the section; the brief form of a large fleet names each package once, however its guests differ."""
-    changed = [item for item in targets if item.result in _CHANGED]
-    items, guests = [_item(item) for item in changed], [item for item in changed if item.target != "host"]
-    common = {
-        kind: names
-        for kind, names in (guests[0].facts.items() if guests[1:] else ())
-        if all(item.facts.get(kind) == names for item in guests)
+    """Return the section, with its brief form."""
+    changed = [item for item in targets if item.result in CHANGED]
+    brief = [totals(changed), *groups((item, "") for item in changed)] if changed[1:] else []
+    return ReportSection(heading=HEADING, items=[_item(item) for item in changed], brief=brief)
+
+
+def totals(targets: Sequence[ReportTarget]) -> ReportItem:
+    """Return what was installed on some targets, and how they were protected and checked."""
+    lines = [" ".join(filter(None, [_protection(targets), _checks(targets)]))]
+    return ReportItem(name=packages(targets) or "No package was changed", lines=lines)
+
+
+def packages(targets: Sequence[ReportTarget]) -> str:
+    """Return a line on the packages of some targets; each counts once, and the most frequent are named."""
+    security = _by_count(item.security for item in targets)
+    others = [name for name in _by_count(item.others for item in targets) if name not in security]
+    removed = _by_count(item.removed for item in targets)
+    parts = [f"{counted(len(security), 'security fix')}: {first_of(security, notes.NAMED)}"] if security else []
+    if others and security:
+        parts.append(counted(len(others), "other update"))
+    elif others:
+        parts.append(f"{counted(len(others), 'update')}: {first_of(others, notes.NAMED)}")
+    if removed:
+        parts.append(f"removed: {first_of(removed, notes.NAMED)}")
+    return "; ".join(parts)
+
+
+def groups(targets: Iterable[tuple[ReportTarget, str]]) -> Iterator[ReportItem]:
+    """Yield one item for the targets with the same kinds of remarks; each comes with a word on what is pending."""
+    found: dict[tuple[str, tuple[str, ...]], list[ReportTarget]] = {}
+    for item, pending in targets:
+        status = ", ".join(filter(None, ["rebooted" if item.rebooted else "", pending]))
+        found.setdefault((status, tuple(kind for kind in item.facts if kind not in _ROUTINE)), []).append(item)
+    for (status, _), group in sorted(found.items(), key=lambda pair: (bool(pair[0][1]), pair[0])):
+        yield ReportItem(name=names_of(group), status=status, tone="ok", lines=remarks(group))
+
+
+def remarks(group: Sequence[ReportTarget]) -> list[str]:
+    """Return a sentence for each fact that is not routine, with what it names on any of the targets."""
+    facts = {
+        kind: _most_frequent(name for item in group for name in item.facts.get(kind, ()))
+        for kind in notes.SENTENCES
+        if kind not in _ROUTINE and any(kind in item.facts for item in group)
     }
-    rest = [item if item.target == "host" else _without(item, common) for item in changed]
-    brief = [ReportItem(name="Every guest below", lines=[" ".join(notes.sentences(common))])] if common else []
-    brief += _summed_up(rest) if len(rest) > MAX_ITEMS else _merged(rest)
-    return ReportSection(heading="Patched", items=items, brief=[] if brief == items else brief)
+    return notes.sentences(facts)
 
 
 def _item(item: ReportTarget) -> ReportItem:
-    said = [*_remarks(item), *notes.sentences(item.facts), item.reason if item.result in DONE else ""]
+    said = ["Rebooted."] if item.rebooted else []
+    said += [f"{words.capitalize()}." for words in verdict_of(item).marks()]
+    said += [*notes.sentences(item.facts), item.reason if item.result in DONE else ""]
     return item_of(item, *package_lines(item.security, item.others, item.removed), " ".join(said))
 
 
-def _remarks(item: ReportTarget) -> list[str]:
-    return [
-        *(["Rebooted."] if item.rebooted else []),
-        *(f"{words.capitalize()}." for words in verdict_of(item).marks()),
-    ]
+def _protection(targets: Sequence[ReportTarget]) -> str:
+    guests = [item for item in targets if item.target != "host" and item.result != Result.REBOOTED]
+    words = {"snapshot": "a snapshot", "backup": "a backup", "earlier_backup": "an earlier backup"}
+    kinds = Counter(next((words[kind] for kind in words if kind in item.facts), "no protection") for item in guests)
+    if len(kinds) == 1:
+        return f"{'Each' if guests[1:] else 'The'} guest had {next(iter(kinds))}."
+    return ", ".join(f"{number:,} had {kind}" for kind, number in kinds.most_common()) + "." if kinds else ""
 
 
-def _without(item: ReportTarget, common: notes.Facts) -> ReportTarget:
-    return replace(item, facts={kind: names for kind, names in item.facts.items() if kind not in common})
-
-
-def _merged(targets: Sequence[ReportTarget]) -> Iterator[ReportItem]:
-    groups: dict[tuple[object, ...], list[ReportItem]] = {}
-    for target in targets:
-        item = _item(target)
-        key = (item.status, target.target == "host", *item.lines, *target.security, *target.others)
-        groups.setdefault(key, []).append(item)
-    return map(merge, groups.values())
-
-
-def _summed_up(targets: Sequence[ReportTarget]) -> Iterator[ReportItem]:
-    groups: dict[tuple[str | bool, ...], list[ReportTarget]] = {}
-    for target in targets:
-        groups.setdefault((target.result, target.target == "host", *_remarks(target)), []).append(target)
-    for group in sorted(groups.values(), key=len, reverse=True):
-        first = group[0]
-        if not group[1:]:
-            yield _item(first)
-            continue
-        security, others, removed = (
-            _by_count(getattr(item, name) for item in group) for name in ("security", "others", "removed")
-        )
-        lists = (("security fix", security), ("other update" if security else "update", others))
-        lines = [first_of([item.name for item in group], MAX_NAMES)]
-        lines += [f"{counted(len(names), noun)}: {first_of(names, NAMED)}" for noun, names in lists if names]
-        lines += [*package_lines((), (), removed), " ".join(_remarks(first)), *_facts(group)]
-        name = guests_and_hosts(len(group), sum(item.target == "host" for item in group))
-        yield replace(item_of(first, *lines), name=name, place="", path="")
+def _checks(targets: Sequence[ReportTarget]) -> str:
+    healthy = sum("checked" in item.facts and verdict_of(item).tone != "bad" for item in targets)
+    if healthy == len(targets):
+        return "The services are as healthy as before."
+    if healthy:
+        return f"The services are known to be as healthy as before on {healthy:,} of {len(targets):,}."
+    return "No check has shown the services to be healthy."
 
 
 def _by_count(lists: Iterable[Sequence[str]]) -> list[str]:
-    """Return the names of packages, each with the number of targets that got it, the most frequent first."""
-    counts = Counter(text.partition(" ")[0] for texts in lists for text in texts)
-    return [f"{name} (on {number:,})" for name, number in counts.most_common()]
+    return _most_frequent(text.partition(" ")[0] for texts in lists for text in texts)
 
 
-def _facts(group: Sequence[ReportTarget]) -> Iterator[str]:
-    """Yield each fact once, after the targets that it is true of unless these are all."""
-    for kind in notes.SENTENCES:
-        if having := [item for item in group if kind in item.facts]:
-            counts = Counter(name for item in having for name in item.facts[kind])
-            (sentence,) = notes.sentences({kind: [name for name, _ in counts.most_common()]})
-            if len(having) == len(group) and all(number == len(group) for number in counts.values()):
-                yield sentence
-            elif len(having) > notes.NAMED:
-                yield f"On {len(having):,} of them: {sentence}"
-            else:
-                yield f"On {', '.join(item.name for item in having)}: {sentence}"
+def _most_frequent(names: Iterable[str]) -> list[str]:
+    return [name for name, _ in Counter(names).most_common()]

@@ -1,8 +1,8 @@
-"""The text of a report: what needs attention, what was gained, each target, what is pending, and the next run."""
+"""A report in full, by topic, and its summary, by target."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
 
 from nanny_ops.control.accounts.principal import Person
@@ -11,19 +11,24 @@ from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
-from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import hold_proposal, next_steps
+from nanny_ops.control.patching.chosen_holds import ChosenHolds
+from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.reports import arrears, gains, held_back, images, patched, release_upgrades, results, wording
+from nanny_ops.control.reports import entry as report_entry
 from nanny_ops.control.reports import store as report_store
-from nanny_ops.control.reports.results import DONE, Result
+from nanny_ops.control.reports import summary as report_summary
+from nanny_ops.control.reports.entry import Entry, Status
+from nanny_ops.control.reports.held_back import HeldItems
+from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.subject import Subject
-from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
+from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, verdict_of
+from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol import verdict as verdicts
-from nanny_ops.protocol.finding import Finding, FindingKind, headline
+from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.report import (
@@ -33,17 +38,13 @@ from nanny_ops.protocol.report import (
     ReportTarget,
     WorkReport,
     guests_and_hosts,
+    shorten,
 )
-from nanny_ops.protocol.text.clock import stamp
-from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, Tone
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.text.clock import parse_stamp, stamp
+from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.verdict import LEVELS, Tone
 
 ATTENTION = "Needs attention"
-#: In place of a remedy for a rollback, if the next run goes on by itself.
-RESTORED = "It runs as before. The order has the saved evidence."
-#: The status of an item for a warning, where the words of its code do not fit one target.
-_DUTIES = {"no_protection": "patched unprotected", "reboot_required": "needs a reboot"}
 #: States of a run or its parent that need attention: the word for the title, its tone, and what to do.
 _STOPS: dict[str, tuple[str, Tone, str]] = {
     "missed": ("missed", "bad", "Nothing was patched. Run the schedule now, or wait for its next window."),
@@ -56,15 +57,39 @@ _STOPS: dict[str, tuple[str, Tone, str]] = {
     "aborted": ("aborted", "warn", ""),
 }
 _UNFINISHED = (Result.STILL_RUNNING, Result.NOT_FINISHED, Result.NOT_STARTED)
-Status = Mapping[tuple[str, str], UpkeepRow]
+#: Results that a title names after what went wrong; a phone shows only its beginning.
+_GOOD = (Result.PATCHED, Result.CHECKED, Result.REBOOTED)
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Parts:
+    """What both forms of a report are made of."""
+
+    entries: list[Entry]
+    #: What has stopped the work as a whole, and the names of the targets whose failures have halted it.
+    stops: list[ReportItem]
+    causes: set[str]
+    held: HeldItems
+    overdue: list[ReportItem]
+    cves: list[ReportItem]
+    upgrades: list[ReportItem]
+    #: Security updates of the team's other targets.
+    outside: list[ReportItem]
+    #: The open ones, by kind.
+    findings: list[list[Finding]]
+    unknown: list[ReportItem]
+    outlook: list[ReportItem]
 
 
 def page(tx: Tx, person: Person, limit: int, offset: int) -> tuple[list[ReportSummary], int]:
     """Return a page of reports, newest first, and the total."""
     rows, total = report_store.page(tx, person.teams, limit, offset)
-    singles = report_store.with_one_target(tx, [row[0] for row in rows])
+    keys = [row[0] for row in rows]
+    singles, plans = report_store.with_one_target(tx, keys), report_store.not_begun(tx, keys)
     return [
-        ReportSummary(id=key, team_id=team, name=name, started_at=stamp(at), single=key in singles)
+        ReportSummary(
+            id=key, team_id=team, name=name, started_at=stamp(at), single=key in singles, begun=key not in plans
+        )
         for key, team, name, at in rows
     ], total
 
@@ -76,58 +101,134 @@ def build(
     if children is None:
         children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
     targets = sorted(results.of_subject(tx, subject, children), key=lambda item: (-len(item.security), item.name))
-    stops, held = held_back.with_outlook(tx, subject, _stops(tx, subject)), held_back.items(tx, subject)
-    proposed = {hold.order_id for hold in hold_proposal.find(tx, [subject.team_id], now) if not held}
-    reader = Person("", "", "", is_admin=False, roles={subject.team_id: "viewer"})
-    status, zone = _status(tx, reader, now), _zone(tx, subject)
-    # What a patch broke comes first, also before the halt that it has caused.
-    attention = sorted([*stops, *_problems(tx, targets, proposed)], key=lambda item: not item.headlines)
-    attention += [
-        *_duties(targets, status),
-        *(item for item in held if item.advice),
-        *arrears.unpatched(tx, subject, targets),
-    ]
-    attention += arrears.overdue_cves(tx, reader, settings, now)
-    findings = finding_service.find(tx, [subject.team_id], now, "open")
-    changed = patched.section(targets)
-    patches = [child for child in children if child.mode == "apply" and child.outcome in {Outcome.OK, Outcome.PARTIAL}]
-    sections = {
-        ATTENTION: attention,
-        held_back.HEADING: [item for item in held if not item.advice],
-        gains.HEADING: list(gains.items(tx, subject.team_id, patches)),
-        changed.heading: changed.items,
-        release_upgrades.HEADING: list(release_upgrades.items(tx, subject)),
-        "Checked": [_checked(item) for item in targets if item.result == Result.CHECKED],
-        "Nothing to install": [item_of(item) for item in targets if item.result == Result.UNCHANGED],
-        "Not finished": [item_of(item, item.reason) for item in targets if item.result in _UNFINISHED],
-        "Skipped": [item_of(item, item.reason) for item in targets if item.result == Result.SKIPPED],
-        "Still pending": _pending(targets, status),
-        "Findings": [_finding(kind, found) for kind, found in finding_service.by_kind(findings).items()],
-        "Not known": [
-            *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
-            *images.unchecked(status.get((item.target, item.name)) for item in targets),
-        ],
-        "What comes next": list(_outlook(subject, zone)),
-    }
+    zone = _zone(tx, subject)
+    parts = _gather(tx, subject, targets, children, settings, now)
+    summary = _summary(parts)
+    attention = summary[0].items
     remains = subject.parent is not None and subject.parent.status in OPEN
-    tones = {item.tone for item in attention}
+    tones = {item.tone for item in _attention(parts)}
     severity: Severity = "failure" if "bad" in tones else "warning" if tones or remains else "success"
     return WorkReport(
         id=subject.id,
         team_id=subject.team_id,
         name=wording.line(subject.name),
         started_at=stamp(subject.started_at),
-        title=wording.line(_title(subject, stops, targets)),
+        begun=not report_store.not_begun(tx, [subject.id]),
+        title=wording.line(_title(subject, parts)),
         severity=severity,
-        lead=wording.line(_lead(subject, children, attention, len(findings), zone)),
-        sections=[
-            _section(heading, items, changed.brief if heading == changed.heading else [], zone)
-            for heading, items in sections.items()
-            if items
-        ],
+        lead=wording.line(_lead(subject, children, attention, zone, has_findings=bool(parts.findings))),
+        sections=[_section(section, zone) for section in _in_full(parts) if section.items],
+        summary=shorten([_section(section, zone) for section in summary if section.items]),
         targets=targets,
         verdict_counts=verdicts.count(map(verdict_of, targets)),
     )
+
+
+def _gather(
+    tx: Tx,
+    subject: Subject,
+    targets: Sequence[ReportTarget],
+    children: Sequence[Child],
+    settings: Settings,
+    now: datetime,
+) -> _Parts:
+    reader = Person("", "", "", is_admin=False, roles={subject.team_id: "viewer"})
+    status, held = _status(tx, reader, now), held_back.find(tx, subject)
+    holds = ChosenHolds(tx, [subject.team_id], settings, now)
+    entries = report_entry.of_targets(tx, subject, targets, status, held, holds, now)
+    is_rollout = subject.parent is not None and subject.parent.kind == "rollout"
+    failed = {target.name for target in rollout_halt.causes(tx, subject.parent_id)} if is_rollout else set()
+    causes = {entry.target.name for entry in entries if entry.troubles} & failed
+    patches = [child for child in children if child.mode == "apply" and child.outcome in {Outcome.OK, Outcome.PARTIAL}]
+    findings = finding_service.find(tx, [subject.team_id], now, "open")
+    backed_up = _backed_up(targets, patches, status)
+    findings = [finding for finding in findings if not _is_outdated(finding, backed_up)]
+    return _Parts(
+        entries=entries,
+        stops=held_back.with_outlook(tx, subject, _stops(tx, subject, is_told=bool(causes))),
+        causes=causes,
+        held=held,
+        overdue=list(arrears.overdue_cves(tx, reader, settings, now)),
+        cves=list(gains.items(tx, subject.team_id, patches)),
+        upgrades=list(release_upgrades.items(tx, subject)),
+        outside=list(_outside(targets, status, holds)),
+        findings=[list(found) for found in finding_service.by_kind(findings).values()],
+        unknown=[
+            *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
+            *images.unchecked(status.get((item.target, item.name)) for item in targets),
+        ],
+        outlook=list(_outlook(subject, _zone(tx, subject))),
+    )
+
+
+def _summary(parts: _Parts) -> list[ReportSection]:
+    """Return the sections of the summary; the first has what needs attention, and may be empty."""
+    entries, stops = parts.entries, parts.stops
+    halt = stops[0] if parts.causes and stops else None
+    of_targets = report_summary.attention(entries, halt, parts.causes)
+    # What a patch broke comes first, also before what has stopped the work.
+    attention = sorted([*(stops[1:] if halt else stops), *of_targets], key=lambda item: not item.headlines)
+    closed = [gains.brief(item) for item in parts.cves if item.tone == "ok"]
+    also = [
+        *report_summary.untouched(entries),
+        *report_summary.chosen(entries),
+        *(gains.brief(item) for item in parts.cves if item.tone != "ok"),
+        *(replace(item, name=f"{item.name}: {item.lines[0]}", lines=[]) for item in parts.outside),
+        *report_summary.findings(parts.findings),
+        *(replace(item, lines=[]) for item in parts.unknown),
+        *parts.outlook,
+    ]
+    sections = {
+        ATTENTION: attention + parts.overdue,
+        held_back.HEADING: report_summary.held_back(entries, parts.held.spared),
+        patched.HEADING: report_summary.done(entries, closed),
+        release_upgrades.HEADING: parts.upgrades,
+        "Checked": report_summary.checked(entries),
+        "Also": also,
+    }
+    return [ReportSection(heading=heading, items=items) for heading, items in sections.items()]
+
+
+def _in_full(parts: _Parts) -> list[ReportSection]:
+    """Return the sections of the full report, whose headings programs may read."""
+    targets = [entry.target for entry in parts.entries]
+    pending = sorted((entry.pending for entry in parts.entries if entry.pending), key=lambda item: item.tone != "warn")
+    still_open = [item for item in parts.cves if item.status == gains.STILL_OPEN]
+    changed = patched.section(targets)
+    sections = {
+        ATTENTION: _attention(parts),
+        held_back.HEADING: [
+            *(item for item in parts.held.items() if not item.advice),
+            *report_summary.chosen(parts.entries),
+        ],
+        gains.HEADING: [item for item in parts.cves if item not in still_open],
+        changed.heading: changed.items,
+        release_upgrades.HEADING: parts.upgrades,
+        "Checked": [_checked(item) for item in targets if item.result == Result.CHECKED],
+        "Nothing to install": [item_of(item) for item in targets if item.result == Result.UNCHANGED],
+        "Not finished": [item_of(item, item.reason) for item in targets if item.result in _UNFINISHED],
+        "Skipped": [item_of(item, item.reason) for item in targets if item.result == Result.SKIPPED],
+        "Still pending": [*parts.outside, *pending, *still_open],
+        "Findings": [_finding(found) for found in parts.findings],
+        "Not known": parts.unknown,
+        "What comes next": parts.outlook,
+    }
+    return [
+        changed if heading == changed.heading else ReportSection(heading=heading, items=items)
+        for heading, items in sections.items()
+    ]
+
+
+def _attention(parts: _Parts) -> list[ReportItem]:
+    """Return what needs attention in the full report, with an item for each trouble of each target."""
+    entries = sorted(parts.entries, key=lambda entry: LEVELS.index(verdict_of(entry.target).level))
+    troubles = [item for entry in entries for item in entry.troubles]
+    found = sorted([*parts.stops, *troubles], key=lambda item: not item.headlines)
+    if waiting := [entry.target for entry in entries if entry.has_open_fixes]:
+        hosts = sum(item.target == "host" for item in waiting)
+        found.append(replace(_waiting([item.name for item in waiting], hosts), advice="See why, and install them."))
+    found += [item for item in parts.held.items() if item.advice]
+    return [*found, *arrears.unpatched([entry.target for entry in entries if entry.is_behind]), *parts.overdue]
 
 
 def _status(tx: Tx, reader: Person, now: datetime) -> Status:
@@ -144,19 +245,41 @@ def _zone(tx: Tx, subject: Subject) -> tzinfo | None:
     return wording.zone_of(tx, subject.team_id, window_id)
 
 
-def _title(subject: Subject, stops: Sequence[ReportItem], targets: Sequence[ReportTarget]) -> str:
+def _title(subject: Subject, parts: _Parts) -> str:
+    """Return what went wrong, then what went well, then what remains; what the admin has chosen is not counted."""
+    targets = [entry.target for entry in parts.entries if not entry.left_out]
     counts = Counter(item.result for item in targets)
-    parts = [f"{counts[result]:,} {result}" for result in Result if counts[result]]
-    # Where the result is "left out" or the like, it has said what the first reason says.
-    parts += [text for text in verdicts.remarks(map(verdict_of, targets)) if text.partition(" ")[2] not in set(Result)]
-    if found := sum(bool(item.security) for item in targets if item.result == Result.CHECKED):
-        parts.append(f"{found:,} with security updates")
-    stop = f" {stops[0].status}" if stops and stops[0].status else ""
-    return f"{subject.name}{stop}: {', '.join(parts) or ('nothing was patched' if stops else 'nothing to patch')}"
+    others = [result for result in Result if result not in (*_GOOD, Result.UNCHANGED)]
+    failed, unfinished = others[: others.index(Result.STILL_RUNNING)], others[others.index(Result.STILL_RUNNING) :]
+
+    def numbers(some: Sequence[Result]) -> list[str]:
+        return [f"{counts[result]:,} {result}" for result in some if counts[result]]
+
+    def remarks(*tones: Tone) -> list[str]:
+        found = verdicts.remarks(verdict for verdict in map(verdict_of, targets) if verdict.tone in tones)
+        # Where the result is "left out" or the like, it has said what the first reason says.
+        return [text for text in found if text.partition(" ")[2] not in set(Result)]
+
+    words = [*remarks("bad"), *numbers(failed), *numbers(_GOOD), *numbers(unfinished), *remarks("warn", "plain")]
+    if found := sum(entry.has_open_fixes for entry in parts.entries if entry.target.result == Result.CHECKED):
+        words.append(f"{found:,} with security updates")
+    if not words and counts:
+        words.append("nothing to install")
+    if (versions := parts.held.versions) and not counts[Result.ROLLED_BACK]:
+        named = counted(len(versions), "version") if len(versions) > 1 else held_versions.describe(versions)
+        words.append(f"{named} held back")
+    stop = f" {parts.stops[0].status}" if parts.stops and parts.stops[0].status else ""
+    nothing = "nothing was patched" if parts.stops else "nothing to patch"
+    return f"{subject.name}{stop}: {', '.join(words) or nothing}"
 
 
 def _lead(
-    subject: Subject, children: Sequence[Child], attention: Sequence[ReportItem], findings: int, zone: tzinfo | None
+    subject: Subject,
+    children: Sequence[Child],
+    attention: Sequence[ReportItem],
+    zone: tzinfo | None,
+    *,
+    has_findings: bool,
 ) -> str:
     period = wording.local(subject.started_at, zone)
     end = max((child.finished_at for child in children if child.finished_at), default=None)
@@ -167,22 +290,22 @@ def _lead(
     verdict = (
         f"{counted(len(attention), 'item needs', 'items need')} attention." if attention else "Nothing needs attention."
     )
-    if findings:
-        verdict = verdict if attention else "Nothing in this run needs attention."
-        verdict += f" {counted(findings, 'finding is', 'findings are')} open in the fleet."
+    if has_findings and not attention:
+        verdict = "Nothing in this run needs attention."
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
     remains = "Work remains." if subject.parent is not None and subject.parent.status in OPEN else ""
     return f"{period}. {verdict} {remains} {note}"
 
 
-def _stops(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
-    """Yield what has stopped the work as a whole."""
+def _stops(tx: Tx, subject: Subject, *, is_told: bool) -> Iterator[ReportItem]:
+    """Yield what has stopped the work as a whole; ``is_told`` if the items of targets have the cause of a halt."""
     parent, run = subject.parent, subject.run
     path = f"/console/{parent.kind}s/{parent.id}" if parent else f"/console/schedules/{run and run.schedule_id}"
     state, reason = (run.state, run.reason) if run and run.state in _STOPS else (subject.state, "")
+    cause = parent.reason if parent and not is_told else ""
     if parent is not None and state == "blocked":
-        reason = f"The {parent.kind} of an earlier window is {subject.state}. {parent.reason}"
-    reason = reason or (parent.reason if parent else "")
+        reason = f"The {parent.kind} of an earlier window is {subject.state}. {cause}"
+    reason = reason or cause
     if state in _STOPS:
         word, tone, advice = _STOPS[state]
         yield ReportItem(name=subject.name, status=word, tone=tone, lines=[reason], advice=advice, path=path)
@@ -197,52 +320,35 @@ def _stops(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
             yield ReportItem(name="Guests are not back", tone="bad", lines=lines, path=path)
 
 
-def _problems(tx: Tx, targets: Sequence[ReportTarget], proposed: Collection[str]) -> Iterator[ReportItem]:
-    """Yield the targets that are degraded, unknown or failed, in that order; ``proposed`` are orders with a hold."""
-    troubled = [item for item in targets if verdict_of(item).is_at_least("failed")]
-    for item in sorted(troubled, key=lambda item: LEVELS.index(verdict_of(item).level)):
-        verdict, is_undone = verdict_of(item), item.result == Result.ROLLED_BACK
-        patch = order_store.find(tx, item.order_id) if verdict.breakage else None
-        first, advice = verdict.headlines(), verdict.remedy(item.target, item.order_id)
-        further = verdict.further()
-        further += [f"Undone: {line}" for line in package_lines(item.security, item.others, ())] if is_undone else []
-        if patch is not None and patch.kind == "patch":
-            first = next_steps.headlines(tx, patch, verdict)
-            if is_undone and verdict.level not in DOWN:
-                first = first[1:]  # its status says that it was rolled back
-                advice = RESTORED if next_steps.goes_on(tx, patch) else advice
-        if item.order_id in proposed:
-            advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
-        status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
-        yield replace(
-            item_of(item, *first, *further),
-            status=item.result if status == "failed" else status,
-            advice=advice,
-            headlines=len(first) if verdict.breakage else 0,
-            suspect=verdict.breakage.suspect if verdict.breakage else "",
-        )
+def _outside(targets: Sequence[ReportTarget], status: Status, holds: ChosenHolds) -> Iterator[ReportItem]:
+    """Yield an item for the security updates of the team's other targets, if there are any."""
+    own = {report_entry.page_of(row) for item in targets if (row := status.get((item.target, item.name)))}
+    others = {report_entry.page_of(row): row for row in status.values() if row.security}
+    rows = [row for path, row in others.items() if path not in own]
+    if rows := [row for row in rows if report_entry.open_fixes(row, holds.of(row.guest_id or row.agent_id))]:
+        yield _waiting([row.name for row in rows], sum(row.target == "host" for row in rows), "outside this report")
 
 
-def _duties(targets: Sequence[ReportTarget], status: Status) -> Iterator[ReportItem]:
-    """Yield each warning of the targets that have nothing worse, and then where other security updates are pending."""
-    waiting = []
-    for item in (item for item in targets if verdict_of(item).level in PASSED):
-        verdict, row = verdict_of(item), status.get((item.target, item.name))
-        for reason in (reason for reason in verdict.reasons if reason.entry.level == "warning"):
-            line = reason.detail if reason.code in {"no_protection", "left_out"} else reason.describe()
-            advice = replace(verdict, reasons=[reason]).remedy(item.target, item.order_id)
-            yield replace(item_of(item, line), status=_DUTIES.get(reason.code, reason.entry.words), advice=advice)
-        if row and row.security and item.result in DONE and not verdict.reason("security_updates_left"):
-            waiting.append(row)
-    if waiting:
-        yield replace(_waiting(waiting), advice="Install them, or remove the holds that keep them back.")
+def _waiting(names: Sequence[str], hosts: int, where: str = "") -> ReportItem:
+    name = f"Security updates are pending on {guests_and_hosts(len(names), hosts)} {where}".strip()
+    return ReportItem(name=name, tone="warn", lines=[first_of(names, NAMED)], path="/console/updates")
 
 
-def _waiting(rows: Sequence[UpkeepRow], where: str = "") -> ReportItem:
-    targets = guests_and_hosts(len(rows), sum(row.target == "host" for row in rows))
-    lines = [first_of([row.name for row in rows], NAMED)]
-    name = f"Security updates are pending on {targets} {where}"
-    return ReportItem(name=name, tone="warn", lines=lines, path="/console/updates")
+def _backed_up(targets: Sequence[ReportTarget], patches: Sequence[Child], status: Status) -> dict[str, datetime]:
+    """Return the guests that a patch has backed up, by their ids, with the end of that patch."""
+    ends = {patch.id: patch.finished_at for patch in patches}
+    return {
+        row.guest_id: end
+        for item in targets
+        if "backup" in item.facts and (row := status.get((item.target, item.name))) and row.guest_id
+        if (end := ends.get(item.order_id))
+    }
+
+
+def _is_outdated(finding: Finding, backed_up: dict[str, datetime]) -> bool:
+    """Return whether a patch has made good a failed backup; the finding ends only with the next round of checks."""
+    at = backed_up.get(finding.object_id)
+    return finding.kind == "backup_failed" and at is not None and parse_stamp(finding.first_seen_at) < at
 
 
 def _checked(item: ReportTarget) -> ReportItem:
@@ -251,41 +357,8 @@ def _checked(item: ReportTarget) -> ReportItem:
     return replace(item_of(item, *lines), status=word, tone="warn" if item.security else "plain" if lines else "ok")
 
 
-def _pending(targets: Sequence[ReportTarget], status: Status) -> list[ReportItem]:
-    """Return the pending or unknown updates of the targets, and the security updates of the rest of the team."""
-    rows = [(item, status.get((item.target, item.name))) for item in targets]
-    found = [
-        left
-        for item, row in rows
-        if row and (item.result != Result.CHECKED or row.package_state != row.state) and (left := _left(item, row))
-    ]
-    found.sort(key=lambda item: item.tone != "warn")
-    own = {_page(row) for _, row in rows if row}
-    others = {_page(row): row for row in status.values() if row.security and _page(row) not in own}
-    return [_waiting(list(others.values()), "outside this report"), *found] if others else found
-
-
-def _left(item: ReportTarget, row: UpkeepRow) -> ReportItem | None:
-    pending, security = row.pending, row.security
-    if pending is None and item.result == Result.ROLLED_BACK:  # without a check, only its patch has seen the updates
-        pending, security = len(item.security) + len(item.others), len(item.security)
-    if row.state == "up_to_date" or (item.result == Result.SKIPPED and not pending):
-        return None
-    fixes = f", with {at_least(counted(security, 'security fix'), row.unrated)}" if security else ""
-    numbers = f"{counted(pending, 'update')}{fixes}." if pending else "Its updates are not known."
-    if row.package_state == "up_to_date":
-        return images.left(item, row, _page(row))
-    return ReportItem(
-        name=item.name,
-        place=place_of(item),
-        status="security updates" if security else "updates" if pending else "unknown",
-        tone="warn" if security else "plain",
-        lines=[numbers, row.why if item.result in DONE else ""],  # else it repeats the reason of the failure
-        path=_page(row),
-    )
-
-
-def _finding(kind: FindingKind, found: Sequence[Finding]) -> ReportItem:
+def _finding(found: Sequence[Finding]) -> ReportItem:
+    kind = found[0].kind
     lines = [first_of([item.name for item in found], NAMED)] if found[1:] else [found[0].detail]
     name, path = headline(kind, found[0].name, len(found)), f"/console/findings?kind={kind}"
     path = "/console/release-upgrades" if kind == "end_of_life" else path
@@ -305,13 +378,9 @@ def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
         yield ReportItem(name=name, path=f"/console/schedules/{schedule.id}")
 
 
-def _page(row: UpkeepRow) -> str:
-    return f"/console/guests/{row.guest_id}" if row.guest_id else f"/console/agents/{row.agent_id}"
-
-
-def _section(heading: str, items: list[ReportItem], brief: list[ReportItem], zone: tzinfo | None) -> ReportSection:
-    full, short = ([_clean(item, zone) for item in some] for some in (items, brief))
-    return ReportSection(heading=heading, items=full, brief=short)
+def _section(section: ReportSection, zone: tzinfo | None) -> ReportSection:
+    full, short = ([_clean(item, zone) for item in some] for some in (section.items, section.brief))
+    return replace(section, items=full, brief=short)
 
 
 def _clean(item: ReportItem, zone: tzinfo | None) -> ReportItem:

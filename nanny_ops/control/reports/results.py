@@ -100,6 +100,14 @@ def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[Repo
     return results + _left_out(tx, subject, {(item.target, item.name) for item in results})
 
 
+def intended(tx: Tx, subject: Subject) -> dict[tuple[str, str], str]:
+    """Return why a rollout's selection has left targets out as intended, by target and name."""
+    if subject.parent is None or subject.parent.kind != "rollout":
+        return {}
+    left_out = rollout_store.get_plan(tx, subject.parent.id)[1]
+    return {(item["target"], item["name"]): item["why"] for item in left_out if item["why"] in _INTENDED}
+
+
 def packages(changes: Sequence[Change]) -> tuple[list[str], list[str], list[str]]:
     """Return security fixes, other updates and removed packages, the first two with their versions."""
     kept = [(f"{item.name} {item.version}".strip(), item.security) for item in changes if item.action not in GONE]

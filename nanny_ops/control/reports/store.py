@@ -23,6 +23,7 @@ _GUEST = select(func.max(guests.c.name)).where(guests.c.scope == _SCOPE, guests.
 _WITH_AGENTS = operations.join(agents, agents.c.id == operations.c.agent_id)
 _MODE = operations.c.request["mode"].as_string()
 _MODE_OF_POLICY = operations.c.request["policy"]["mode"].as_string()
+_OVER = ("closed", "missed", "blocked", "failed")
 _SCHEDULE = func.coalesce(operations.c.request["schedule_id"].as_string(), "")
 
 
@@ -178,6 +179,23 @@ def with_one_target(tx: Tx, order_ids: Collection[str]) -> set[str]:
         for some in chunks(sorted(order_ids))
         for found in tx.connection.execute(query.where(key.in_(some))).scalars()
     }
+
+
+def not_begun(tx: Tx, keys: Collection[str]) -> set[str]:
+    """Return those of some reports whose work is only a plan: it waits, or was given up, and has placed no order."""
+    child, runs = operations.alias(), schedule_runs.c
+    state = func.coalesce(rollouts.c.state, operations.c.result["state"].as_string())
+    waits = operations.c.status.in_(OPEN) & state.in_(("awaiting_approval", "waiting"))
+    is_empty = ~select(child.c.id).where(child.c.parent_id == operations.c.id).exists()
+    work, found = operations.outerjoin(rollouts, rollouts.c.operation_id == operations.c.id), set[str]()
+    for some in chunks(sorted(keys)):
+        given_up = operations.c.status.in_(("cancelled", "expired"))
+        once = select(operations.c.id).select_from(work).where(operations.c.id.in_(some), waits | given_up, is_empty)
+        # A run whose window has closed is a night in which nothing was patched, which its report must say.
+        planned = select(runs.id).select_from(work.join(schedule_runs, runs.order_id == operations.c.id))
+        planned = planned.where(runs.id.in_(some), runs.state.not_in(_OVER), waits, is_empty)
+        found.update(tx.connection.execute(union_all(once, planned)).scalars())
+    return found
 
 
 def page(tx: Tx, teams: Collection[str], limit: int, offset: int) -> tuple[list[tuple[str, str, str, datetime]], int]:

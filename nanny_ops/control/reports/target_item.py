@@ -9,6 +9,8 @@ from nanny_ops.protocol.verdict import TargetVerdict
 
 #: Packages and targets that a line names.
 NAMED = 10
+#: Targets that a line of the summary names.
+IN_A_LINE = 7
 _KINDS = {"lxc": "container", "qemu": "VM"}
 
 
@@ -27,6 +29,12 @@ def place_of(item: ReportTarget) -> str:
     """Return what a target is and where it runs."""
     kind, vmid, _ = target_key.parse(item.target)
     return f"{_KINDS[kind]} {vmid} on {item.node}" if kind in _KINDS else "host"
+
+
+def names_of(targets: Sequence[ReportTarget]) -> str:
+    """Return the names of some targets, or of the first few with the number of the others."""
+    names = [item.name for item in targets]
+    return first_of(names, NAMED // 2 if names[IN_A_LINE:] else IN_A_LINE)
 
 
 def package_lines(security: Sequence[str], others: Sequence[str], removed: Sequence[str]) -> list[str]:

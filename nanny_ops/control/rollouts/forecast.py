@@ -136,7 +136,7 @@ class Planner:
         if continues and (partner := self.fleet.partner_to_repair(machine, self._held_back.histories)):
             return partner
         if own.search.blamed or own.search.pool:
-            return f"Its patch of {own.broken_at:%Y-%m-%d} broke it."
+            return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."
         if known.trouble:
             return f"Its last check or patch ended with {known.trouble[:MAX_TROUBLE].rstrip('. ')}."
         if known.unreadable and any(probe.kind == "services" for probe in self._terms.policy.probes):

@@ -1,7 +1,8 @@
 """Which hosts and guests get their updates from a schedule."""
 
+from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import tracking
@@ -30,6 +31,20 @@ def of_team(tx: Tx, team_id: str, now: datetime) -> Cover:
         elif schedule.next_at:
             cover.scheduled.update(places)
     return cover
+
+
+def excluded(tx: Tx, team_id: str) -> set[str]:
+    """Return the ids of the guests that a schedule's exclusion leaves out, and that no other schedule patches."""
+    requests = [one.request for one in schedule_store.filter_by(tx, team_id=team_id)]
+    requests = [request for request in requests if request["policy"]["mode"] == "apply"]
+    if not any(any(request["exclude"].values()) for request in requests):
+        return set()
+    candidates = Targets(selection.all_candidates(tx, team_id))
+
+    def guests(some: Iterable[Mapping[str, Any]]) -> set[str]:
+        return {one.guest.id for request in some for one in candidates.of(request) if one.guest}
+
+    return guests({**request, "exclude": {}} for request in requests) - guests(requests)
 
 
 def resolve_findings(tx: Tx, team_id: str, now: datetime) -> None:

@@ -22,6 +22,7 @@ from nanny_ops.machine.proxmox.task import Upid
 from nanny_ops.machine.rehearsal import admission, isolation, removal
 from nanny_ops.machine.rehearsal.node import Node
 from nanny_ops.protocol import rehearsal
+from nanny_ops.protocol.snapshot import REHEARSAL
 
 #: IDs of clones. They are drawn at random, far from those that Proxmox VE offers, and fit the names of interfaces.
 FIRST_VMID, VMIDS, DRAWS = 900_000, 100_000, 10
@@ -56,7 +57,7 @@ def make(context: JobContext, node: Node, pve: PveGuest) -> PendingClone:
 
 
 def _purpose(mark: str) -> str:
-    return f"rehearsal-{mark[:8]}"
+    return f"{REHEARSAL}{mark[:8]}"
 
 
 def _unused_vmid(node: Node, name: str, storages: list[str]) -> int:

@@ -243,7 +243,9 @@ def _of_unproven(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
 def _of_losses(lost: list[ServiceChange], code: str) -> Iterator[VerdictReason]:
     for its_code, is_latent in ((code, False), ("would_not_start", True)):
         if changes := [change for change in lost if (change.how in LATENT) is is_latent]:
-            yield _reason(its_code, _sentence(changes), (change.name for change in changes))
+            only_checks = all(change.kind == "check" for change in changes)
+            names = (change.name for change in changes)
+            yield _reason("check_worse" if only_checks else its_code, _sentence(changes), names)
 
 
 def _of_later_steps(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:

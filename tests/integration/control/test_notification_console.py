@@ -86,9 +86,9 @@ def test_mail_target_added_in_the_console_receives_the_report(
         add_mail(page, mailbox)
         play_night(server)
         wait_for(lambda: any(mail.is_multipart() for mail in mailbox.mails))
-    mail, title = mailbox.mails[-1], "weekly: 4 patched, 1 rolled back, 1 unchanged, 1 skipped, 1 unprotected"
+    mail, title = mailbox.mails[-1], "weekly: 1 rolled back, 4 patched, 1 unprotected"
     assert (mail["Subject"], mail.get_content_type()) == (f"[nanny-ops] {title}", "multipart/alternative")
-    assert "1 security fix: openssl 3.0.2" in mail.get_body(("plain",)).get_content()
+    assert "1 security fix: openssl" in mail.get_body(("plain",)).get_content()
 
     reader = page.context.new_page()
     reader.set_viewport_size(PHONE)
@@ -103,7 +103,7 @@ def test_mail_target_added_in_the_console_receives_the_report(
     links = [link.get_attribute("href") for link in reader.get_by_role("link").all()]
     assert [link for link in links if not page.request.get(link).ok] == []
 
-    page.goto(reader.get_by_role("link", name="Open the full report").get_attribute("href"))
+    page.goto(reader.get_by_role("link", name="Open in the console").get_attribute("href"))
     expect(page.locator("h1")).to_have_text(title)
     check_page(page, "report")
     with sign_in(server, "viewer") as api:

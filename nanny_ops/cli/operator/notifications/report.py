@@ -10,7 +10,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.report import as_text, last_night, shorten
+from nanny_ops.protocol.report import as_text, last_night, newest
 
 app = Noun()
 COLUMNS: dict[str, Column] = {"started": ("started_at", age), "name": "name", "id": "id"}
@@ -22,7 +22,7 @@ SEARCHED = 500
 def report(
     which: Annotated[str, typer.Argument(help="Name of a schedule or rollout, or an ID; else the newest.")] = "",
     last_run: Annotated[bool, typer.Option("--last-run", help="The newest that is not of a single patch.")] = False,
-    full: Annotated[bool, typer.Option("--full", help="Every target by itself, also in a large fleet.")] = False,
+    full: Annotated[bool, typer.Option("--full", help="Every target by itself, with its packages.")] = False,
     listing: Annotated[bool, typer.Option("--list", help="List the reports instead.")] = False,
     limit: Limit = 50,
     as_json: AsJson = False,
@@ -37,7 +37,7 @@ def report(
     if as_json:
         show_one(asdict(found), as_json=True)
         return
-    text = as_text(found.sections if full else shorten(found.sections), address)
+    text = as_text(found.sections if full else found.in_brief(), address)
     typer.echo("\n\n".join(filter(None, [f"{found.title}\n{found.lead}", text])))
 
 
@@ -55,6 +55,7 @@ def _find(client: Client, which: str, *, last_run: bool) -> str:
         raise NotFound("There is no report yet. Add a schedule with 'nanny-ops schedule add sat 02:00'.")
     if last_run:
         return run.id
-    if run.id != listed[0].id:
+    latest = newest(listed) or run
+    if run.id != latest.id:
         typer.echo(printable(f"This is a single patch; --last-run shows the report of {run.name}."), err=True)
-    return listed[0].id
+    return latest.id

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from typing import Any
 
 import typer
@@ -36,8 +36,6 @@ SKIPPED_COLUMNS = {
 }
 #: How many texts of saved evidence are printed, and how many lines of each.
 EVIDENCE_TEXTS, EVIDENCE_LINES = 3, 12
-#: The reasons of a verdict whose remedy is to read ``patch show``.
-SHOWN_HERE = frozenset({"updates_withheld", "images_left", "upgrade_to_do"})
 
 
 def watch(
@@ -178,8 +176,8 @@ def _what(operation: PatchOperation) -> str:
 def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
     """Return what to do; empty after a full success, or for an outcome that only newer releases know."""
     if verdict is not None and verdict.marks():
-        reasons = [reason for reason in verdict.reasons if reason.code not in SHOWN_HERE]
-        return replace(verdict, reasons=reasons).remedy(operation.target, operation.id)
+        snapshot = operation.report.snapshot_name() if operation.report else None
+        return verdict.remedy(operation.target, operation.id, snapshot, is_shown=True)
     if operation.outcome == Outcome.REFUSED:
         return ""  # its reason has the remedy
     if operation.outcome in set(GOOD) or operation.outcome not in set(Outcome):
@@ -204,7 +202,7 @@ def _show_report(report: PatchReport, *, is_explained: bool) -> None:
         **(report.rehearsal.facts() if report.rehearsal else {}),
         "needs a reboot": report.reboot_why or report.reboot_required or None,
         "lost since the patch": None if is_explained else report.changed_services(lost=True),
-        "changed since the patch": report.changed_services(lost=False),
+        "also noticed": report.changed_services(lost=False),
         "services and ports": "as before" if report.service_changes == [] else None,
         **(report.watch.facts() if report.watch else {}),
         "restarted": report.restarted,

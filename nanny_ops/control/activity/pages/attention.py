@@ -62,7 +62,7 @@ def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
         *_agents_out_of_service(fleet),
         *_failed_work(fleet),
         *_urgent_cves(fleet.cves),
-        *_security_updates(guests, host_updates["security"]),
+        *_security_updates(fleet, guests),
         *_doubtful_work(fleet),
         *_node_warnings(fleet),
         *_findings(fleet),
@@ -121,9 +121,19 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
         order = row.order
         title = f"{terms.order_label(order)} of {short(row.name)}: {words(order.outcome or order.status)}"
         broken = order.verdict.breakage.lines() if order.verdict and order.verdict.breakage else []
-        yield Item("bad", f"{ORDERS}/{order.id}", title, " ".join(broken) or order.reason, order.finished_at)
+        detail = " ".join([*(broken or [order.reason]), *_halt(fleet, order.id)])
+        yield Item("bad", f"{ORDERS}/{order.id}", title, detail, order.finished_at)
     if fleet.failure_count > len(fleet.failures):
         yield Item("bad", f"{ORDERS}?state=failed", f"More failed orders: {fleet.failure_count - len(fleet.failures)}")
+
+
+def _halt(fleet: Overview, order_id: str) -> list[str]:
+    """Return a sentence on the rollout that an order has halted, if it has."""
+    if order_id not in fleet.halts:
+        return []
+    rollout, goes_on = fleet.halts[order_id]
+    outlook = "its next run goes on" if goes_on else "resume or abort it"
+    return [f"This has halted the rollout {short(rollout.name or rollout.id[:16])}; {outlook}."]
 
 
 def _urgent_cves(cves: CveAttention) -> Iterator[Item]:
@@ -143,11 +153,20 @@ def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
         yield Item("unknown", "/console/cve-targets", title, "There is no current check or feed for them.")
 
 
-def _security_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
-    if guests.exposed:
-        title = f"Security updates for {plural(len(guests.exposed), 'guest')}"
-        packages = plural(sum(entry.upkeep.waits.security for entry in guests.exposed), "package")
-        left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in guests.exposed if entry.upkeep.left]
+def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
+    """Yield the security updates, apart from those that the admin has held back and that are not overdue."""
+    fixes = {
+        entry.guest.id: entry.upkeep.waits.security - len(fleet.holds.of(entry.guest.id).security)
+        for entry in guests.exposed
+    }
+    hosts = sum(
+        guest_search.updates_of(host) == "security" and host.waits.security > len(fleet.holds.of(key).security)
+        for key, host in fleet.hosts.items()
+    )
+    if exposed := [entry for entry in guests.exposed if fixes[entry.guest.id] > 0]:
+        title = f"Security updates for {plural(len(exposed), 'guest')}"
+        packages = plural(sum(fixes[entry.guest.id] for entry in exposed), "package")
+        left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in exposed if entry.upkeep.left]
         detail = " ".join([f"{packages} pending.", *left[:FIRST_FEW]]) if left else f"{packages} to install."
         yield Item("bad", f"{GUESTS}?updates=security&sort=updates", title, detail)
     if hosts:
@@ -158,7 +177,8 @@ def _doubtful_work(fleet: Overview) -> Iterator[Item]:
     for row in fleet.doubtful[:MAX_SHOWN]:
         if verdict := row.order.verdict:
             title, path = f"Patch of {short(row.name)}: {', '.join(verdict.marks())}", f"{ORDERS}/{row.order.id}"
-            yield Item(verdict.tone, path, title, " ".join(verdict.lines()), row.order.finished_at)
+            detail = " ".join([*verdict.lines(), *_halt(fleet, row.order.id)])
+            yield Item(verdict.tone, path, title, detail, row.order.finished_at)
     if len(fleet.doubtful) > MAX_SHOWN:
         yield Item("warn", ORDERS, "More patches need a look")
 

@@ -21,7 +21,7 @@ from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
-from nanny_ops.protocol.report import as_text, last_night, shorten
+from nanny_ops.protocol.report import as_text, last_night
 from nanny_ops.protocol.rollout import FINAL_STATES
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.verdict import PASSED
@@ -230,7 +230,7 @@ def last_report(view: FleetView, args: Arguments) -> ToolResult:
     report = report_service.build(view.tx, subject, view.settings, view.now)
     is_old = parse_stamp(newest.started_at) < view.now - timedelta(days=1)
     start = "No patch run began in the last 24 hours. The last one was " if is_old else ""
-    parts = [f"{start}{report.title}. {report.lead}", as_text(shorten(report.sections), ""), others]
+    parts = [f"{start}{report.title}. {report.lead}", as_text(report.in_brief(), ""), others]
     return ToolResult(summary="\n\n".join(filter(None, parts)), sources=[f"/api/reports/{newest.id}"])
 
 

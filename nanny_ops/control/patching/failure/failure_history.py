@@ -47,6 +47,8 @@ class FailureHistory:
     #: When a patch has last broken it, and how many have since the last one that did no harm.
     broken_at: datetime = EPOCH
     in_a_row: int = 0
+    #: Whether that was only its clone.
+    broke_clone: bool = False
     #: The services, ports and pages that it lost then.
     lost: list[str] = field(default_factory=list)
     #: The units that failed then, or had a part in it.
@@ -181,6 +183,7 @@ def _after(
         search = old.search.after_success(installed, pending)
         return replace(old, in_a_row=0, damage=None, search=search, released=released)
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + 1)
+    new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
         new = replace(new, damage=Damage.of(patch.id, verdict, _reports(tx, patch, looks)), in_a_row=old.in_a_row)
     if verdict.level == "unknown" or patch_upgrade.is_upgrade(patch):  # nothing says that an update is at fault

@@ -7,9 +7,9 @@ from datetime import datetime
 from sqlalchemy import ColumnElement, select
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.core import operations, patch_reports
 from nanny_ops.control.orders.store.order_store import StoredOrder, placed_with
-from nanny_ops.protocol.verdict import DOWN
+from nanny_ops.protocol.verdict import DOWN, PASSED
 
 #: The cause in the result of such a patch; NULL for any other order.
 CAUSE = operations.c.result["unprotected"].as_string()
@@ -28,8 +28,22 @@ def of_parents(tx: Tx, parent_ids: Collection[str], mark: ColumnElement[str] = C
 
 
 def doubtful(tx: Tx, teams: Collection[str], since: datetime, limit: int) -> list[StoredOrder]:
-    """Return recent completed patches that left their target degraded or unknown, then those without protection."""
-    is_down = operations.c.verdict["level"].as_string().in_(DOWN)
+    """Return recent completed patches that left their target degraded or unknown, then those without protection.
+
+    One of unknown health is left out once a later patch of its target has passed the check of its services.
+    """
+    later = operations.alias()
+    same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]
+    checked = select(later.c.id).join(patch_reports, patch_reports.c.operation_id == later.c.id)
+    checked = checked.where(
+        *same,
+        later.c.created_at > operations.c.created_at,
+        later.c.request["mode"].as_string() == "apply",
+        later.c.verdict["level"].as_string().in_(PASSED),
+        patch_reports.c.body[("watch", "result")].as_string() == "healthy",
+    )
+    is_settled = (operations.c.verdict["level"].as_string() == "unknown") & checked.correlate(operations).exists()
+    is_down = operations.c.verdict["level"].as_string().in_(DOWN) & ~is_settled
     chosen = operations.c.team_id.in_(teams), operations.c.status == "completed", operations.c.finished_at >= since
     query = select(operations).where(*chosen, is_down | CAUSE.is_not(None))
     query = query.order_by(is_down.desc(), operations.c.finished_at.desc()).limit(limit)

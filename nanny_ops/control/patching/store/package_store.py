@@ -153,6 +153,8 @@ class PackageFilter:
     agent_id: str | None = None
     security: bool | None = None
     pending: bool | None = None
+    #: Any of these reasons.
+    left_because: Collection[str] | None = None
 
 
 def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[PackageOnTarget]:
@@ -165,6 +167,8 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
     for column in ("name", "target", "agent_id", "security"):
         if (value := getattr(wanted, column)) is not None:
             chosen &= packages.c[column] == value
+    if wanted.left_because is not None:
+        chosen &= packages.c.left_because.in_(wanted.left_because)
     if wanted.pending is not None:
         chosen &= _IS_PENDING if wanted.pending else ~_IS_PENDING
     query = _on_machines(

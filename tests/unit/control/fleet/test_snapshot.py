@@ -182,3 +182,8 @@ def test_only_guests_with_a_known_snapshot_list_are_read() -> None:
     assert (read.vmid, read.at) == (101, from_seconds(5))
     [read] = snapshot.readings(reports, [], from_seconds(9), from_seconds(9))
     assert read.at == from_seconds(9)
+
+
+def test_the_snapshot_of_a_rehearsal_is_not_listed_as_foreign(site: Site) -> None:
+    site.lists(100, "nanny-rehearsal-d239f087", "nanny-other", maker="patch-unknown")
+    assert [row.name for row in site.rows()] == ["nanny-other"]

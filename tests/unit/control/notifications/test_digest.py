@@ -42,7 +42,7 @@ def test_digest_lists_items_needing_attention_before_completed_work(site: Site, 
     night.add(policy={"mode": "apply", "protect": "prefer-snapshot"}, reboot="if-required", rings=TOLERANT)
     (report,) = watch(site, night, 1.5 * HOUR)
     assert (report["title"], report["severity"]) == (
-        "web: 2 patched, 1 rolled back, 1 skipped, 1 unprotected",
+        "web: 1 rolled back, 2 patched, 1 unprotected",
         "failure",
     )
     expected = [
@@ -50,9 +50,9 @@ def test_digest_lists_items_needing_attention_before_completed_work(site: Site, 
         "NEEDS ATTENTION\n- web2 (container 101 on pve1): rolled back",
         "Undone: 1 security fix: openssl 3.0.2\n  Find the cause before you try again.\n  /console/orders/",
         "- shop (container 103 on pve2): patched unprotected\n  Its storage has no snapshots.",
-        "- web1 (container 100 on pve1): patched\n  1 security fix: openssl 3.0.2\n  1 other update: bash\n  Rebooted.",
-        "- off (container 104 on pve2): skipped\n  It is not running",
-        "STILL PENDING\n- web2 (container 101 on pve1): security updates\n  1 update, with 1 security fix.",
+        "PATCHED\n- web1: rebooted",
+        "- 1 security fix: openssl; 1 other update",
+        "- Not running: off",
         "Next run: Sun 1 Feb, 04:00 CET",
     ]
     places = [report["body"].index(text) for text in expected]
@@ -66,10 +66,10 @@ def test_an_update_of_a_third_party_hides_no_pending_security_fix(site: Site, ni
     night.machines["web2"].packages = {"docker-ce": "29", "openssl": "3.0.2"}
     night.start(policy={"mode": "dry-run"})
     night.run(600)
-    night.machines["web2"].outcome = "rolled_back"
+    night.machines["web2"].outcome = "disk_full"
     night.add(rings=TOLERANT)
     report = watch(site, night, 1.5 * HOUR)[-1]
-    assert "on pve1): security updates\n  2 updates, with at least 1 security fix." in report["body"]
+    assert "Pending: 2 updates, with at least 1 security fix." in report["body"]
 
 
 def test_digest_is_sent_once_when_the_work_is_done(site: Site, night: ScheduledFleet) -> None:
@@ -146,7 +146,7 @@ def test_check_reports_guests_with_pending_security_updates(site: Site, night: S
     *checks, report = watch(site, night, 300)
     assert "web1 on pve1: check found 1 update (1 security)" in [item["title"] for item in checks]
     assert (report["title"], report["severity"]) == ("look: 3 checked, 1 with security updates", "warning")
-    assert "Security updates are pending on 1 guest\n  web1\n" in report["body"]
+    assert "NEEDS ATTENTION\n- web1 (container 100 on pve1): security updates pending\n" in report["body"]
 
 
 def test_a_mailbox_gets_the_report_by_itself_and_in_place_of_the_halt(site: Site, night: ScheduledFleet) -> None:
@@ -158,6 +158,17 @@ def test_a_mailbox_gets_the_report_by_itself_and_in_place_of_the_halt(site: Site
     assert (refusal["title"], report["type"]) == ("web1 on pve1: patch refused", "digest")
     now = parse_stamp(report["timestamp"])
     assert len(site.database.write_now(lambda tx: outbox.claim(tx, site.target_id, now))[1]) == 1
+
+
+def test_a_mailbox_that_reads_a_backlog_gets_no_message_beside_the_report_on_the_same_end(
+    site: Site, night: ScheduledFleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.add(rules=["digest", "failures"])
+    site.change(type="apprise")
+    night.machines["web1"].outcome = "refused"
+    night.start(rings=TOLERANT)
+    monkeypatch.setattr(outbox, "READ_BATCH", 1)
+    assert [item["type"] for item in watch(site, night, HOUR, *[0] * 20)] == ["patch.ended", "digest"]
 
 
 @pytest.mark.usefixtures("plain_log")
@@ -194,7 +205,7 @@ def test_500_guests_fit_a_mail_and_a_phone_and_their_text_stays_text() -> None:
     assert len(made.short) < 900
     assert not any(tag in made.html for tag in ("<b>0", "<i>", "<u>"))
     assert "- 190 guests: failed" in made.body
-    assert "and 246 more" in made.short
+    assert "and 496 more" in made.short
 
 
 def test_digest_lists_open_findings_without_raising_the_severity(site: Site, night: ScheduledFleet) -> None:
@@ -204,4 +215,4 @@ def test_digest_lists_open_findings_without_raising_the_severity(site: Site, nig
     night.add()
     (report,) = watch(site, night, 1.5 * HOUR)
     assert (report["severity"], "2 findings are open" in report["body"]) == ("success", True)
-    assert "FINDINGS\n- No current backup: 2 guests\n  web1, web2\n  Add it to a backup job" in report["body"]
+    assert "No current backup: 2 guests\n  /console/findings\n" in report["body"]

@@ -1,66 +1,92 @@
-"""The report stays short for any fleet: equal results stand together, and a note on every guest stands once."""
+"""The summary of a report stays short for any fleet, and loses nothing that needs attention or is unknown."""
 
-from dataclasses import replace
+from datetime import datetime
 
-from nanny_ops.control.reports import patched
-from nanny_ops.protocol.report import ReportItem, ReportSection, ReportTarget, as_text, shorten
-from nanny_ops.protocol.verdict import TargetVerdict
+import pytest
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.findings import tracking
+from nanny_ops.control.reports import report as report_service
+from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.patch_report import Protection, RemainingPackage, Watch
+from nanny_ops.protocol.report import ReportItem, ReportSection, WorkReport, as_text, last_night, newest, shorten
+from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet
+
+pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+PROTECTED = {"mode": "apply", "protect": "prefer-snapshot"}
 
 
-def guest(number: int, *others: str, **facts: list[str]) -> ReportTarget:
-    return ReportTarget(
-        name=f"g{number}",
-        target=f"lxc:{100 + number}",
-        node="pve1",
-        result="patched",
-        security=["openssl 3.0.2"],
-        others=list(others),
-        facts={"snapshot": [], "checked": [], **facts},
-        verdict=TargetVerdict(level="success"),
+@pytest.fixture
+def sim(database: Database, now: datetime) -> SimulatedFleet:
+    made = SimulatedFleet(database, now)
+    made.add_cluster("c", ["pve1"], dict.fromkeys(("a1", "b2", "c3"), ""))
+    return made
+
+
+def play(sim: SimulatedFleet, **fields: object) -> WorkReport:
+    key = sim.start(**{"name": "once", "policy": PROTECTED} | fields)
+    sim.run()
+    return sim.database.read_now(
+        lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, sim.now), Settings(), sim.now)
     )
 
 
-def text_of(*sections: ReportSection) -> str:
-    return as_text(shorten(sections), "")
+def text_of(report: WorkReport) -> str:
+    return as_text(report.in_brief(), "", 900)
 
 
-def test_a_few_guests_with_the_same_result_are_one_item() -> None:
-    host = replace(guest(9), name="pve1", target="host", facts={})
-    section = patched.section([guest(1), guest(2), guest(3, "vim 9", restarted=["a.service"]), host])
-    assert text_of(section).splitlines() == [
-        "PATCHED",
-        "- Every guest below",
-        "  Protected by a snapshot. Its services were checked after the patch, and were as healthy as before.",
-        "- 2 guests: patched",
-        "  g1, g2",
-        "  1 security fix: openssl 3.0.2",
-        "- g3 (container 103 on pve1): patched",
-        "  1 security fix: openssl 3.0.2",
-        "  1 other update: vim",
-        "  Restarted a.service.",
-        "- pve1 (host): patched",
-        "  1 security fix: openssl 3.0.2",
-    ]
-    assert sum("Protected by a snapshot" in item.lines[-1] for item in section.items) == 3
+def test_guests_with_the_same_warning_are_one_item_with_its_reason_and_are_not_named_again(sim: SimulatedFleet) -> None:
+    sim.machines["a1"].reboot_required = sim.machines["b2"].reboot_required = None
+    report = play(sim, reboot="if-required")
+    text = text_of(report)
+    assert "- a1, b2: perhaps in need of a reboot\n  There was no reboot, since the system does not report" in text
+    assert ([text.count(name) for name in ("a1", "b2", "c3")], report.severity) == ([1, 1, 1], "warning")
+    assert [len(section.items) for section in report.sections[:2]] == [2, 3], "programs still get each by itself"
 
 
-def test_200_guests_that_all_differ_fit_on_a_screen_and_rare_notes_keep_their_guest() -> None:
-    guests = [guest(n, "tzdata 1", f"app{n} 1", restarted=[f"app{n}.service", "cron.service"]) for n in range(200)]
-    guests[150] = guest(150, conffiles=["/etc/ssh/sshd_config"])
-    guests[:30] = [replace(item, rebooted=True) for item in guests[:30]]
-    text = text_of(patched.section(guests))
-    assert len(text.splitlines()) < 25
-    assert text.count("Protected by a snapshot") == 1
-    for line in ("- 170 guests: patched", "1 security fix: openssl (on 170)", "On 169 of them: Restarted cron.service"):
-        assert line in text
-    assert "On g150: 1 new configuration file to merge: /etc/ssh/sshd_config." in text
+def test_a_guest_with_several_warnings_and_a_note_is_one_item_that_has_them_all(sim: SimulatedFleet) -> None:
+    guest = sim.machines["b2"]
+    guest.reboot_required, guest.protection = True, Protection(why_not="Its storage has no snapshots.")
+    left = [RemainingPackage(name="php", old_version="1", version="2", why="kept_back", security=True)]
+    guest.reported = {"left": left, "conffiles": ["/etc/ssh/sshd_config"]}
+    text = text_of(play(sim))
+    assert "b2 (container 101 on pve1): patched unprotected, needs a reboot, security updates left" in text
+    assert ["no snapshots" in text, "left: php" in text, "sshd_config" in text, text.count("b2")] == [True] * 3 + [1]
+    assert "2 had a snapshot, 1 had no protection." in text
 
 
+def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> None:
+    assert "No check has shown the services to be healthy." in text_of(play(sim))
+    sim.machines["a1"].reported = {"watch": Watch(result="healthy")}
+    text = text_of(play(sim))
+    assert ("as healthy as before on 1 of 3." in text, "a1, b2, c3: updates not known" in text) == (True, True)
+
+
+def test_a_failed_backup_is_not_reported_beside_the_backup_that_the_patch_has_made(sim: SimulatedFleet) -> None:
+    seen = [tracking.Sighting("backup_failed", "c", f"guest-{n}", f"g{n}", "", "It failed.") for n in (100, 101)]
+    sim.database.write_now(lambda tx: tracking.record(tx, TEAM, seen, sim.now))
+    sim.machines["a1"].protection = Protection(kind="backup", ours=True)
+    assert "1 finding is open. Failed backup: g101" in text_of(play(sim))
+
+
+def test_a_plan_that_awaits_approval_is_not_the_last_run(sim: SimulatedFleet) -> None:
+    play(sim, select={"names": ["a1"]}, all=False)
+    plan = sim.start(name="plan", approvers=1)
+    for _ in ("while it waits", "after it was given up"):
+        found, _ = sim.database.read_now(lambda tx: report_service.page(tx, PERSON, 10, 0))
+        assert [(item.name, item.begun) for item in found] == [("plan", False), ("once", True)]
+        assert newest(found) == last_night(found) == found[1]
+        if sim.get(plan).state == "awaiting_approval":
+            sim.act(plan, "abort")
+
+
+@pytest.mark.usefixtures("database")
 def test_the_suspect_stays_when_many_broken_guests_are_merged() -> None:
     def broken(number: int) -> ReportItem:
         suspect = "Suspect: rare 1." if number == 39 else "Suspect: libc6 2."
         return ReportItem(name=f"g{number}", status="rolled back", lines=[f"at {number}", suspect], suspect=suspect)
 
-    text = text_of(ReportSection(heading="Needs attention", items=[*map(broken, range(40))]))
+    text = as_text(shorten([ReportSection(heading="Needs attention", items=[*map(broken, range(40))])]), "")
     assert "- g39: rolled back\n  Suspect: rare 1." in text
     assert "g38\n  Suspect: libc6 2." in text

@@ -54,10 +54,10 @@ def test_lost_service_is_a_failure_that_needs_attention_in_the_digest(site: Site
     patch, rollout, digest = site.queued()
     assert {item["severity"] for item in (patch, rollout, digest)} == {"failure"}
     assert patch["title"] == "web2 on pve1: 1 update (1 security) installed; lost a service"
-    assert digest["title"] == "web: 2 patched, 1 lost a service"
+    assert digest["title"] == "web: 1 lost a service, 2 patched"
     assert "NEEDS ATTENTION\n- web2 (container 101 on pve1): lost a service\n" in digest["body"]
     assert f"\n  {GONE['text']}." in digest["body"]
-    assert f"Since the patch: {RENAMED['text']}." in digest["body"]
+    assert f"Also noticed: {RENAMED['text']}." in digest["body"]
     assert digest["data"]["counts"] == {"succeeded": 1, "lost a service": 1}
     assert night.runs()[0].result == "ok, 1 lost a service"
 

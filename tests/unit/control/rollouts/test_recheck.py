@@ -132,4 +132,6 @@ def test_the_report_says_which_guest_was_not_checked_again(sim: SimulatedFleet) 
         lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, sim.now), Settings(), sim.now)
     )
     assert [target.name for target in report.targets if "rechecked" not in target.facts] == ["db"]
-    assert "They were not checked again before this report." in next(t.notes for t in report.targets if t.name == "db")
+    assert "Its services were not checked again before this report." in next(
+        t.notes for t in report.targets if t.name == "db"
+    )

@@ -57,6 +57,17 @@ def test_a_canary_that_its_own_package_breaks_delays_no_other_guest(fleet: Packa
     assert (fleet.pending(), fleet.guests["shop"].kept) == ({}, set())
 
 
+def test_the_report_of_a_security_only_schedule_leaves_out_a_suspect_that_it_would_not_install(
+    fleet: PackagedFleet,
+) -> None:
+    fleet.publish("shop", breaks=("shop",))
+    fleet.start(**careful.terms({"select": {"names": ["shop"]}}))
+    fleet.run(600)
+    fleet.schedule(policy={"security_only": True})
+    fleet.guests["shop"].broken_by = set()
+    assert "held back" not in fleet.night().lower()
+
+
 def test_run_after_a_halt_picks_a_new_canary_and_the_failed_guest_last(fleet: PackagedFleet) -> None:
     fleet.publish("shop", breaks=("shop",))
     fleet.guests["shop"].names_suspects = False
@@ -295,6 +306,7 @@ def test_the_night_after_a_broken_clone_holds_the_suspect_back_and_installs_the_
     assert "Each container is tried on a clone first" in described(fleet)
     for text in ("On the clone: app.service has failed.", "Suspect: shop 2", "the next run holds back shop 2"):
         assert text in first
+    assert "broke its clone." in described(fleet)
     assert "The rehearsal proves nothing about sync." in fleet.night()
     assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
 

@@ -1,4 +1,4 @@
-"""The report in README.md is what ``nanny-ops report`` prints after a run on two simulated guests.
+"""The report in README.md is the beginning of what ``nanny-ops report`` prints after a run on two simulated guests.
 
 With NANNY_GOLDEN=write, the test writes it into README.md.
 """
@@ -6,7 +6,7 @@ With NANNY_GOLDEN=write, the test writes it into README.md.
 import os
 import re
 from contextlib import nullcontext
-from datetime import datetime
+from datetime import datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
@@ -55,12 +55,12 @@ def play(fleet: Fleet) -> WorkReport:
         "suspects": [Suspect(name="shop", version="2.4.0", why="unit")],
         "discarded_seconds": 48,
     }
-    fleet.call(window_service.create, window_request(cron="0 3 * * sat", duration_seconds=4 * HOUR))
-    fleet.add(**careful.schedule({"name": "weekly"}) | {"select": {}})
+    fleet.call(window_service.create, window_request(cron="0 2 * * sat", duration_seconds=4 * HOUR))
+    fleet.add(**careful.schedule({"name": "all-guests"}) | {"select": {}})
     fleet.start(policy={"mode": "dry-run"})
     fleet.run(6 * HOUR)
     fleet.run(0)  # the agents send a heartbeat
-    key = fleet.runs("weekly")[-1].id
+    key = fleet.runs("all-guests")[-1].id
     return fleet.database.read_now(
         lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, fleet.now), Settings(), fleet.now)
     )
@@ -69,11 +69,13 @@ def play(fleet: Fleet) -> WorkReport:
 def test_the_readme_shows_the_report_as_the_command_prints_it(
     database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    report = play(Fleet(database, now))
+    report = play(Fleet(database, now - timedelta(hours=1)))
     assert {target.name: target.result for target in report.targets} == {"wiki": "patched", "shop": "rolled back"}
     client = SimpleNamespace(url="https://ops.example.com:8443", reports=lambda _: [report], report=lambda _: report)
     monkeypatch.setattr(report_command, "connect", lambda: nullcontext(client))
     printed = UUID.sub("...", CliRunner().invoke(report_command.app, [], catch_exceptions=False).stdout)
+    printed, rest = printed.split("\nPATCHED\n")
+    assert "wiki" in rest
     if os.environ.get("NANNY_GOLDEN") == "write":
         README.write_text(BLOCK.sub(lambda _: printed, README.read_text(), count=1))
     assert BLOCK.findall(README.read_text()) == [printed], "run this test with NANNY_GOLDEN=write"

@@ -12,6 +12,7 @@ from nanny_ops.protocol.patch_report import (
     ProbeResult,
     Protection,
     RemainingPackage,
+    SavedEvidence,
     ServiceChange,
     StaleService,
     Suspect,
@@ -128,3 +129,42 @@ def test_a_probe_that_could_not_run_before_leaves_the_health_unknown(
         ProbeResult(name="services", stage="after", healthy=after),
     ]
     assert judge(Facts(patch=order(probes=probes))).level == level
+
+
+def test_an_own_check_that_warns_is_no_lost_service_and_is_told_once() -> None:
+    text = "the check queue is WARNING now: 12 mails wait"
+    worse = ServiceChange(kind="check", name="queue", how="failed", lost=True, text=text)
+    said = SavedEvidence(subject="queue", line="12 mails wait")
+    verdict = judge(Facts(patch=order(service_changes=[worse], evidence=[said], watch=Watch(result="degraded"))))
+    assert (verdict.level, verdict.marks()) == ("degraded", ["with a worse check"])
+    assert verdict.lines()[1:] == ["The check queue is WARNING now: 12 mails wait."]
+    assert codes(patch=order(service_changes=[worse, LOST])) == ["service_lost"]
+
+
+def test_the_line_of_a_log_is_quoted_and_what_broke_is_not_repeated() -> None:
+    latent = ServiceChange(kind="service", name="db.service", how="disabled", lost=True, text="db.service is disabled")
+    said = SavedEvidence(subject="shop.service", line="cart has been removed")
+    assert judge(Facts(patch=order(service_changes=[LOST, latent], evidence=[said]))).lines()[1:] == [
+        "shop.service has failed; db.service is disabled.",
+        'shop.service said: "cart has been removed"',
+        "It works now, but would lose a service at its next start.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("protection", "advice"),
+    [
+        (Protection(kind="snapshot", name="nanny-1"), "'nanny-ops snapshot rollback nanny-1'"),
+        (Protection(kind="snapshot", name="nanny-1", removed_since=True), "Check and repair it."),
+        (Protection(kind="backup", name="vzdump-1"), "Check and repair it."),
+    ],
+)
+def test_the_advice_to_go_back_names_the_snapshot_of_its_own_order(protection: Protection, advice: str) -> None:
+    patch = order(service_changes=[LOST], protection=protection)
+    assert advice in judge(Facts(patch=patch)).remedy("lxc:107", "patch-1", patch.report.snapshot_name())
+
+
+def test_the_view_of_an_order_does_not_send_its_reader_to_itself() -> None:
+    verdict = judge(Facts(patch=order(left=[RemainingPackage(name="php", why="failed", security=True)])))
+    assert "patch show patch-1" in verdict.remedy("lxc:107", "patch-1")
+    assert verdict.remedy("lxc:107", "patch-1", is_shown=True) == ""

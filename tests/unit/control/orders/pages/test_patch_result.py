@@ -63,7 +63,7 @@ def test_a_rolled_back_patch_begins_with_the_cause_and_the_next_step(
         reported=reported,
     )
     page = patched(console, fleet, sim)
-    order = ("It was rolled back.", "shop.service said: No cart", "Suspect: shop 2", "Next: ", "Starting.")
+    order = ("It was rolled back.", "shop.service said: ", "No cart", "Suspect: shop 2", "Next: ", "Starting.")
     assert sorted(order, key=page.index) == list(order)
     assert "/rollback" not in page
     attention = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}

@@ -1,0 +1,82 @@
+"""The updates that are pending only because an admin has held them back. They raise no alarm until they are overdue.
+
+What a schedule holds back after a failure is not among them, since nobody has chosen that.
+"""
+
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.store import hold_store, offered_store, package_store
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.logic.judge import MAX_NAMES
+from nanny_ops.protocol.verdict import TargetVerdict
+
+#: As in ``RemainingPackage.why``: held or pinned in the package manager, excluded in the order, or a hold of nanny-ops.
+CHOSEN = ("held", "pinned", "excluded", "exception")
+
+
+@dataclass
+class Held:
+    """The names of the held packages of a target."""
+
+    security: list[str] = field(default_factory=list)
+    others: list[str] = field(default_factory=list)
+    #: Security fixes that have waited for too long; they are in neither list above.
+    overdue: list[str] = field(default_factory=list)
+
+    def without(self, verdict: TargetVerdict) -> TargetVerdict:
+        """Return a verdict without its warning of security updates, if that is only about these."""
+        reason = verdict.reason("security_updates_left")
+        if reason is None or len(reason.names) >= MAX_NAMES or not set(reason.names) <= set(self.security):
+            return verdict
+        others = [other for other in verdict.reasons if other is not reason]
+        return replace(verdict, level=others[0].entry.level if others else "success", reasons=others)
+
+
+class ChosenHolds:
+    """Those of some teams. A fix is overdue after the days of an unrated CVE; a rated one has its own deadline too."""
+
+    def __init__(
+        self, tx: Tx, teams: Collection[str], settings: Settings, now: datetime, excluded: Collection[str] = ()
+    ) -> None:
+        """Read them; all security fixes of the guests whose ids are ``excluded`` count as held."""
+        self.days = settings.cve_unrated_days
+        #: By the id of a guest, or of a host's agent.
+        self.by_id: dict[str, Held] = {}
+        self._by_target: dict[tuple[str, str], Held] = {}
+        for team_id in teams:
+            self._read(tx, team_id, now, excluded)
+
+    def of(self, key: str | None) -> Held:
+        """Return those of a guest by its id, or of a host by that of its agent."""
+        return self.by_id.get(key or "") or Held()
+
+    def on(self, agent_id: str, target: str) -> Held:
+        """Return those of an order's target."""
+        return self._by_target.get((agent_id, target)) or Held()
+
+    def _read(self, tx: Tx, team_id: str, now: datetime, excluded: Collection[str]) -> None:
+        rows = package_store.list_targets(tx, [team_id], package_store.PackageFilter(pending=True, left_because=CHOSEN))
+        if excluded:
+            fixes = package_store.list_targets(tx, [team_id], package_store.PackageFilter(pending=True, security=True))
+            rows = [row for row in rows if row.guest_id not in excluded]
+            rows += [row._replace(left_because="excluded") for row in fixes if row.guest_id in excluded]
+        if not rows:
+            return
+        active = [hold.package for hold in hold_store.active(tx, team_id, now)]
+        first_seen = offered_store.first_seen(tx, team_id, {row.name for row in rows if row.security})
+        for row in rows:
+            if row.left_because == "exception" and not first_match(row.name, active):
+                continue  # the hold has ended since the last check, or it is a schedule's
+            held = self._by_target.setdefault((row.agent_id, row.target), Held())
+            if key := row.agent_id if row.target == "host" else row.guest_id:
+                self.by_id[key] = held
+            if not row.security:
+                held.others.append(row.name)
+            elif self.days and now - first_seen[row.name].get(row.candidate, row.seen_at) > timedelta(days=self.days):
+                held.overdue.append(row.name)
+            else:
+                held.security.append(row.name)

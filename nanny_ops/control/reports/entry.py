@@ -1,0 +1,175 @@
+"""All that a report says of one target. The full report sorts these parts by topic, and its summary by target."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
+from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.reports import arrears, images, results
+from nanny_ops.control.reports.held_back import HeldItems
+from nanny_ops.control.reports.results import DONE, Result
+from nanny_ops.control.reports.subject import Subject
+from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
+from nanny_ops.control.schedules import hold_list
+from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.report import ReportItem, ReportTarget
+from nanny_ops.protocol.text.plural import at_least, counted, first_of
+from nanny_ops.protocol.verdict import DOWN, PASSED
+from nanny_ops.protocol.views.upkeep import UpkeepRow
+
+#: In place of a remedy for a rollback, if the next run goes on by itself.
+RESTORED = "It runs as before. Its page has the saved log, and what you can do now."
+#: The status of an item for a warning, where the words of its code do not fit one target.
+_DUTIES = {
+    "no_protection": "patched unprotected",
+    "reboot_required": "needs a reboot",
+    "security_updates_left": "security updates left",
+}
+#: The patch status by target and name.
+Status = Mapping[tuple[str, str], UpkeepRow]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Entry:
+    """A target, whose verdict here leaves out what the admin has held back."""
+
+    target: ReportTarget
+    #: What has failed, or else each warning.
+    troubles: list[ReportItem]
+    #: What the next run holds back on it after a failure, or why that leaves it out.
+    held_back: ReportItem | None
+    chosen: Held
+    #: Its pending or unknown updates, unless the admin has held them all.
+    pending: ReportItem | None
+    #: Whether security updates are pending that neither its verdict nor the admin's holds account for.
+    has_open_fixes: bool
+    #: Whether several runs in a row have not patched it.
+    is_behind: bool
+    #: Why the selection has left it out as intended, such as ``excluded``; empty if it has not.
+    left_out: str
+
+    @property
+    def needs_attention(self) -> bool:
+        """Return whether there is something for an admin to do or to read."""
+        is_stuck = self.held_back is not None and bool(self.held_back.advice)
+        return bool(self.troubles) or is_stuck or self.has_open_fixes or self.is_behind
+
+
+def of_targets(
+    tx: Tx,
+    subject: Subject,
+    targets: Sequence[ReportTarget],
+    status: Status,
+    held: HeldItems,
+    holds: ChosenHolds,
+    now: datetime,
+) -> list[Entry]:
+    """Return the entry of each target."""
+    proposed = {hold.order_id for hold in hold_list.proposals(tx, [subject.team_id], now) if not held.items()}
+    behind, intended = arrears.behind(tx, subject, targets), results.intended(tx, subject)
+    entries = []
+    for judged in targets:
+        key = judged.target, judged.name
+        row = status.get(key)
+        chosen = holds.of(row.guest_id or row.agent_id) if row else Held()
+        verdict = chosen.without(verdict_of(judged))
+        target = replace(judged, verdict=verdict)
+        if verdict.is_at_least("failed"):
+            troubles = [_problem(tx, target, proposed)]
+        else:
+            troubles = list(_warnings(target, chosen, holds.days))
+        is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason("security_updates_left")
+        entries.append(
+            Entry(
+                target=target,
+                troubles=troubles,
+                held_back=held.of_targets.get(key),
+                chosen=chosen,
+                pending=_pending(target, row, chosen) if row else None,
+                has_open_fixes=is_done and row is not None and open_fixes(row, chosen) > 0,
+                is_behind=key in behind,
+                left_out=intended.get(key, "") if target.result == Result.SKIPPED else "",
+            )
+        )
+    return entries
+
+
+def open_fixes(row: UpkeepRow, chosen: Held) -> int:
+    """Return the number of a target's pending security fixes that the admin has not held back."""
+    return max(0, (row.security or 0) - len(chosen.security))
+
+
+def page_of(row: UpkeepRow) -> str:
+    """Return the page of a target in the console."""
+    return f"/console/guests/{row.guest_id}" if row.guest_id else f"/console/agents/{row.agent_id}"
+
+
+def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportItem:
+    """Return the item of a target that is degraded, unknown or failed; ``proposed`` are orders with a hold."""
+    verdict, is_undone = verdict_of(item), item.result == Result.ROLLED_BACK
+    patch = order_store.find(tx, item.order_id) if verdict.breakage else None
+    snapshot = restored(patch_store.report_of(tx, item.order_id) or {}).snapshot_name()
+    first, advice = verdict.headlines(), verdict.remedy(item.target, item.order_id, snapshot)
+    further = verdict.further()
+    if is_undone:  # the order has the other updates, and the next step their number
+        further += [f"Undone: {line}" for line in package_lines(item.security, (), ())]
+    if patch is not None and patch.kind == "patch":
+        first = next_steps.headlines(tx, patch, verdict)
+        if is_undone and verdict.level not in DOWN:
+            first = first[1:]  # its status says that it was rolled back
+            advice = RESTORED if next_steps.goes_on(tx, patch) else advice
+    if item.order_id in proposed:
+        advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
+    status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
+    return replace(
+        item_of(item, *first, *further),
+        status=item.result if status == "failed" else status,
+        advice=advice,
+        headlines=len(first) if verdict.breakage else 0,
+        suspect=verdict.breakage.suspect if verdict.breakage else "",
+    )
+
+
+def _warnings(item: ReportTarget, chosen: Held, days: int) -> Iterator[ReportItem]:
+    verdict = verdict_of(item)
+    if verdict.level not in PASSED:
+        return
+    for reason in (reason for reason in verdict.reasons if reason.entry.level == "warning"):
+        lines = [reason.detail if reason.code in {"no_protection", "left_out"} else reason.describe()]
+        advice = replace(verdict, reasons=[reason]).remedy(item.target, item.order_id)
+        if reason.code == "reboot_required" and not (reason.names or reason.detail):
+            lines = []  # its status says as much
+        elif reason.code == "security_updates_left" and chosen.overdue:
+            lines.append(f"Held back for more than {counted(days, 'day')}: {first_of(chosen.overdue, NAMED)}.")
+            advice = "Check whether the hold is still needed."
+        yield replace(item_of(item, *lines), status=_DUTIES.get(reason.code, reason.entry.words), advice=advice)
+
+
+def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | None:
+    pending, security = row.pending, open_fixes(row, chosen)
+    if pending is None and item.result == Result.ROLLED_BACK:  # without a check, only its patch has seen the updates
+        pending, security = len(item.security) + len(item.others), len(item.security)
+    pending = pending and max(0, pending - len(chosen.security) - len(chosen.others))
+    if row.state == "up_to_date" or (item.result == Result.SKIPPED and not pending):
+        return None
+    if item.result == Result.CHECKED and row.package_state == row.state:  # its own item has the packages
+        return None
+    if row.package_state == "pending" and not pending:  # all are held
+        has_images = row.images is not None and bool(row.images.pending or row.images.unknown)
+        return images.left(item, row, page_of(row)) if has_images else None
+    if row.package_state == "up_to_date":
+        return images.left(item, row, page_of(row))
+    fixes = f", with {at_least(counted(security, 'security fix'), row.unrated)}" if security else ""
+    numbers = f"{counted(pending, 'update')}{fixes}." if pending else "Its updates are not known."
+    return ReportItem(
+        name=item.name,
+        place=place_of(item),
+        status="security updates" if security else "updates" if pending else "unknown",
+        tone="warn" if security else "plain",
+        lines=[numbers, row.why if item.result in DONE else ""],  # else it repeats the reason of the failure
+        path=page_of(row),
+    )

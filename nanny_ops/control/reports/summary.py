@@ -1,0 +1,177 @@
+"""The summary of a report, which people get first: each target stands once, and a quiet night fits a phone's screen.
+
+Nothing that needs attention or is unknown is left out; it may only be counted where many targets share it.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+
+from nanny_ops.control.reports import arrears, patched
+from nanny_ops.control.reports.entry import Entry
+from nanny_ops.control.reports.held_back import Spared
+from nanny_ops.control.reports.results import Result
+from nanny_ops.control.reports.target_item import item_of, names_of, verdict_of
+from nanny_ops.protocol.finding import Finding, headline
+from nanny_ops.protocol.report import ReportItem
+from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.verdict import LEVELS
+
+#: Packages and findings that a line names.
+NAMED = 3
+#: What a target's item of pending updates comes to, by its status.
+_PENDING = {
+    "security updates": "security updates pending",
+    "updates": "updates pending",
+    "image updates": "image updates pending",
+    "unknown": "updates not known",
+}
+_LEFT_OUT = {"excluded": "Excluded", "stopped": "Not running", "gone": "Gone"}
+
+
+def attention(entries: Sequence[Entry], halt: ReportItem | None, causes: Collection[str]) -> list[ReportItem]:
+    """Return an item for each target that needs attention, the worst first, and one for all with the same trouble.
+
+    ``halt`` is told with the first of the targets that have caused it, whose names are ``causes``.
+    """
+    troubled = [entry for entry in entries if entry.needs_attention]
+    troubled.sort(key=lambda entry: LEVELS.index(verdict_of(entry.target).level))
+    items = [_trouble(entry) for entry in troubled]
+    if halt is not None:
+        at = next(at for at, item in enumerate(items) if item.name in causes)
+        line = f"This has halted the run. {halt.advice}"
+        items[at] = replace(items[at], lines=[*items[at].lines, line])
+    return _merged(list(zip(troubled, items, strict=True)))
+
+
+def held_back(entries: Sequence[Entry], spared: Sequence[Spared]) -> list[ReportItem]:
+    """Return what the schedule holds back, as far as the items that need attention do not say it."""
+    own = [(entry, _held(entry, entry.held_back)) for entry in entries if entry.held_back and not entry.needs_attention]
+    told = {entry.target.name for entry in entries if entry.needs_attention and entry.troubles}
+    return _merged(own) + [one.brief() for one in spared if not told.issuperset(one.names)]
+
+
+def done(entries: Sequence[Entry], closed: Sequence[ReportItem]) -> list[ReportItem]:
+    """Return what was installed, with the CVEs that are ``closed``, and the patched targets that have no other item."""
+    changed = [entry for entry in entries if entry.target.result in patched.CHANGED]
+    if not changed:
+        return []
+    groups = patched.groups((entry.target, _pending(entry)) for entry in changed if _is_plain(entry))
+    return [*groups, patched.totals([entry.target for entry in changed]), *closed]
+
+
+def checked(entries: Sequence[Entry]) -> list[ReportItem]:
+    """Return what a dry run has found, and the targets that have no other item."""
+    found = [entry for entry in entries if entry.target.result == Result.CHECKED]
+    groups: dict[str, list[Entry]] = {}
+    for entry in filter(_is_plain, found):
+        target = entry.target
+        word = "updates pending" if target.security or target.others or target.removed else "no updates"
+        groups.setdefault(_pending(entry) or word, []).append(entry)
+    items = [ReportItem(name=_names(group), status=word) for word, group in groups.items()]
+    packages = patched.packages([entry.target for entry in found])
+    return [*items, ReportItem(name=packages)] if packages else items
+
+
+def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
+    """Yield a line for the targets that had nothing to install, and one for each reason why others were not patched."""
+    groups: dict[tuple[str, str], list[Entry]] = {}
+    for entry in filter(_is_plain, entries):
+        target = entry.target
+        if entry.left_out:
+            groups.setdefault((_LEFT_OUT[entry.left_out], ""), []).append(entry)
+        elif target.result == Result.UNCHANGED:
+            groups.setdefault(("Nothing to install", ""), []).append(entry)
+        elif target.result not in {*patched.CHANGED, Result.CHECKED}:
+            groups.setdefault((target.result.capitalize(), target.reason), []).append(entry)
+    for (label, reason), group in groups.items():
+        words = Counter(filter(None, map(_pending, group)))
+        if label != "Nothing to install":  # other updates are pending as a matter of course
+            del words[_PENDING["updates"]]
+        remarks = [f"{word} on {number:,}" if group[1:] else word for word, number in words.items()]
+        remark = f" ({', '.join(remarks)})" if remarks else ""
+        yield ReportItem(name=f"{label}: {_names(group)}{remark}", lines=[reason])
+
+
+def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
+    """Yield one line for all that the admin has held back."""
+    security = sorted({name for entry in entries for name in entry.chosen.security})
+    others = sorted({name for entry in entries for name in entry.chosen.others} - set(security))
+    if security or others:
+        fixes = f" ({counted(len(security), 'security fix')})" if security else ""
+        yield ReportItem(
+            name=f"On hold as you chose: {first_of(security + others, NAMED)}{fixes}", path="/console/holds"
+        )
+
+
+def findings(by_kind: Sequence[Sequence[Finding]]) -> Iterator[ReportItem]:
+    """Yield one line for the open findings, with the link to them."""
+    if by_kind:
+        titles = [headline(found[0].kind, found[0].name, len(found)) for found in by_kind]
+        more = f"; and {counted(len(titles) - NAMED, 'other kind')}" if titles[NAMED:] else ""
+        total = counted(sum(map(len, by_kind)), "finding is", "findings are")
+        yield ReportItem(name=f"{total} open. {'; '.join(titles[:NAMED])}{more}", tone="warn", path="/console/findings")
+
+
+def _trouble(entry: Entry) -> ReportItem:
+    """Return all that is to be said of a target that needs attention."""
+    target, parts = entry.target, list(entry.troubles)
+    verdict = verdict_of(target)
+    if entry.held_back and (entry.held_back.advice or not verdict.breakage):  # else the next step says it
+        parts.append(entry.held_back)
+    if entry.has_open_fixes:
+        status, advice = _PENDING["security updates"], "See why, and install them."
+        parts.append(replace(item_of(target), status=status, tone="warn", advice=advice, path="/console/updates"))
+    if entry.is_behind:
+        parts.append(replace(item_of(target, arrears.BEHIND), tone="warn", advice=arrears.ADVICE))
+    lines = [line for part in parts for line in part.lines]
+    if target.result in patched.CHANGED:
+        lines += patched.remarks([target])
+    is_told = target.result == Result.ROLLED_BACK or entry.has_open_fixes or verdict.reason("security_updates_left")
+    if entry.pending and entry.pending.tone == "warn" and not is_told:
+        lines.append(f"Pending: {entry.pending.lines[0]}")
+    elif entry.pending and entry.pending.status == "unknown" and verdict.tone != "bad":
+        lines.append(entry.pending.lines[0])
+    return replace(
+        parts[0],
+        place=item_of(target).place,
+        status=", ".join(dict.fromkeys(part.status for part in parts)),
+        lines=list(dict.fromkeys(lines)),
+        advice=" ".join(dict.fromkeys(part.advice for part in parts if part.advice)),
+    )
+
+
+def _held(entry: Entry, item: ReportItem) -> ReportItem:
+    """Return the item of a target on which versions are held back, with what this run has done to it."""
+    target = entry.target
+    status = item.status if target.result == Result.UNCHANGED else f"{target.result}, {item.status}"
+    return replace(item, status=status, lines=[*item.lines, *patched.remarks([target])])
+
+
+def _merged(pairs: Sequence[tuple[Entry, ReportItem]]) -> list[ReportItem]:
+    """Return one item for those that say the same; advice that names the order of each gives way to their pages."""
+    groups: dict[tuple[str, ...], list[tuple[Entry, ReportItem]]] = {}
+    for entry, item in pairs:
+        groups.setdefault((item.status, *item.lines), []).append((entry, item))
+    merged = []
+    for group in groups.values():
+        first = group[0][1]
+        if group[1:]:
+            is_shared = all(item.advice == first.advice for _, item in group)
+            advice = first.advice if is_shared else "The page of each order says what to do."
+            path = first.path if all(item.path == first.path for _, item in group) else "/console/orders"
+            first = replace(first, name=_names([entry for entry, _ in group]), place="", advice=advice, path=path)
+        merged.append(first)
+    return merged
+
+
+def _is_plain(entry: Entry) -> bool:
+    return not (entry.needs_attention or entry.held_back)
+
+
+def _pending(entry: Entry) -> str:
+    return _PENDING[entry.pending.status] if entry.pending else ""
+
+
+def _names(entries: Sequence[Entry]) -> str:
+    return names_of([entry.target for entry in entries])
