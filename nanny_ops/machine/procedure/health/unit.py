@@ -76,6 +76,8 @@ class Unit:
         """Return its state in the words of systemd; empty if none was read."""
         if not self.has_status:
             return ""
+        if self.name.startswith(SUPERVISED):  # Supervisor gives no exit status and no restarts
+            return f"{self.active} ({self.sub})"
         ended = f", result {self.result}, exit status {self.exit_status}" if self.result != "success" else ""
         return f"{self.active} ({self.sub}){ended}, {self.restarts} automatic restarts"
 
