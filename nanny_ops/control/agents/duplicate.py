@@ -2,7 +2,7 @@
 
 There are three signs. Two machines with one identity keep replacing each other's streams. A refresh token is reused
 long after it was exchanged: a copy (or an old snapshot) of the token file, which ends the identity for both. Or an
-agent reports the node of another one (:mod:`nanny_ops.control.fleet.node_claim`).
+agent claims a node or a guest without evidence (:mod:`nanny_ops.control.fleet.node_claim`, and ``guest_claim``).
 """
 
 from dataclasses import replace
@@ -31,11 +31,14 @@ EXPIRY = timedelta(hours=1)
 TOPIC, KIND = "agents", "duplicate_identity"
 #: What has shown a duplicate; the code is stored as its reason.
 REPLACED, CLONED, COPIED, CLAIMED = "replaced", "cloned", "copied", "claimed"
+CLAIMED_GUEST, UNPROVEN = "claimed_guest", "unproven"
 _SENTENCES = {
     REPLACED: "Two machines open event streams with this identity and replace each other's.",
     CLONED: "Two machines run with this identity, such as a machine and its clone.",
     COPIED: "An old refresh token was used again: the token file was copied, or restored from a backup.",
-    CLAIMED: "It reports the node of another agent that still reports.",
+    CLAIMED: "It reports the node of another agent.",
+    CLAIMED_GUEST: "It reports a guest that the agent of another node still has.",
+    UNPROVEN: "It reports a node of a cluster, and nothing shows that it runs there.",
 }
 
 
@@ -98,11 +101,24 @@ def clear(tx: Tx, agent_id: str, now: datetime) -> bool:
     return True
 
 
+def clear_claim(tx: Tx, agent_id: str, now: datetime) -> None:
+    """Let an agent get orders again after its claim has ended, unless it is also a clone."""
+    known = duplicate_store.get_many(tx, [agent_id], now).get(agent_id)
+    if known is not None and known.reason in {CLAIMED, CLAIMED_GUEST, UNPROVEN}:
+        clear(tx, agent_id, now)
+
+
 def explain(duplicate: Duplicate) -> str:
     """Return why an agent gets no orders, and what a user can do."""
     own = duplicate.agent_id
-    if duplicate.holder_id:
-        remedy = f"Revoke one of them: 'nanny-ops agent revoke {own}' for the new one, or {duplicate.holder_id}."
+    revoke, revoke_holder = f"'nanny-ops agent revoke {own}'", f"'nanny-ops agent revoke {duplicate.holder_id}'"
+    if duplicate.reason == UNPROVEN:
+        node = f"{duplicate.claimed} of {duplicate.cluster_name}"
+        remedy = f"If it is your node {node}, run 'nanny-ops agent confirm {own}'; otherwise {revoke}."
+    elif duplicate.reason == CLAIMED_GUEST:
+        remedy = f"If guest {duplicate.claimed} is not on its node, run {revoke}; otherwise {revoke_holder}."
+    elif duplicate.holder_id:
+        remedy = f"If it is {duplicate.claimed} installed again, run {revoke_holder}; otherwise {revoke}."
     elif duplicate.reason == COPIED:
         remedy = f"Run 'nanny-agent register --force' on each of its machines, then 'nanny-ops agent revoke {own}'."
     else:

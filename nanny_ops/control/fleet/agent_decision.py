@@ -24,7 +24,7 @@ def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
         enrollment_store.revoke_families(tx, agent.id, now)
         audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
         duplicate_store.delete_for_agent(tx, agent.id)
-        node_claim.release(tx, agent, now)
+        node_claim.release(tx, agent, now, by_user=person.id != agent.id)
         data_handover.hand_over(tx, seen_by(tx, person, agent_id), now)
     return seen_by(tx, person, agent_id)
 

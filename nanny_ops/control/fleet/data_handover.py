@@ -12,6 +12,7 @@ from typing import Any
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.admission import QUIET, is_same_host, may_replace
 from nanny_ops.control.fleet.store import (
     fact_store,
     inventory_store,
@@ -27,8 +28,6 @@ from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.text.clock import EPOCH, SECOND
 
-#: Seconds without a report (two readings) after which an identity counts as replaced, if no certificate proves it.
-QUIET = 60
 #: The certificate that identifies a cluster, or a node outside one.
 AUTHORITY = "pve-root-ca.pem"
 
@@ -83,9 +82,11 @@ def is_same_machine(former: Agent | None, other: Machine, own: Machine, since: d
 def take_over(tx: Tx, agent_id: str, team_id: str, own: Machine, at: datetime) -> None:
     """Move data of earlier identities of the same machine to an agent outside a cluster."""
     for node in proxmox_store.standalone_nodes(tx, team_id, own.name, except_agent=agent_id):
-        former = agent_store.find(tx, node.scope)
+        former, agent = agent_store.find(tx, node.scope), agent_store.find(tx, agent_id)
+        if former and agent and former.status != "revoked" and not may_replace(tx, agent, former, at):
+            continue
         if is_same_machine(former, machine(node), own, _last_active_at(tx, agent_id), at):
-            _move_packages(tx, former, agent_store.find(tx, agent_id))
+            _move_packages(tx, former, agent)
             merge_scope(tx, node.scope, agent_id, None)
 
 
@@ -130,11 +131,6 @@ def give_back(tx: Tx, agent_id: str, holder_id: str, node: str) -> None:
         _move_packages(tx, agent, holder)
         inventory_store.delete_reporter(tx, agent.id)
         proxmox_store.join(tx, agent.id, None)
-
-
-def is_same_host(one: Agent, other: Agent) -> bool:
-    """Check whether two agents were enrolled with the same host name, apart from its domain."""
-    return one.hostname.partition(".")[0].lower() == other.hostname.partition(".")[0].lower()
 
 
 def _last_active_at(tx: Tx, agent_id: str) -> datetime:

@@ -16,7 +16,17 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet import data_handover, inventory_merge, node_claim, proxmox, snapshot, storage, task, usage
+from nanny_ops.control.fleet import (
+    data_handover,
+    guest_claim,
+    inventory_merge,
+    node_claim,
+    proxmox,
+    snapshot,
+    storage,
+    task,
+    usage,
+)
 from nanny_ops.control.fleet.cluster import elect_reporter, identify, may_report, silent_after
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.inventory_merge import MergeContext
@@ -51,7 +61,7 @@ def ingest(
     """Store a report; ``decoded`` is its decoded body. Raises ValidationFailed for an invalid time.
 
     A report that is older than the newest one of its agent only adds its usage to the history. One about the
-    node of another agent adds nothing.
+    node of another agent, or a cluster that its agent is not accepted in, adds nothing.
     """
     at, seen = instant(report.at, now), now
     proxmox_store.lock(tx)
@@ -65,7 +75,8 @@ def ingest(
     place = _place(tx, agent, report, decoded, seen)
     if place.cluster_pk is not None and report.node != UNNAMED:
         data_handover.succeed(tx, agent.id, place.scope, report.node)
-    context = _seen(tx, agent, report, decoded, at, seen, place, last)
+    context, resend = guest_claim.screen(tx, _seen(tx, agent, report, decoded, at, seen, place, last))
+    report = context.report
     if observe is not None:
         guests = [usage for usage in report.usage if usage.kind == "lxc" and context.is_authoritative_for(usage.node)]
         nodes = [usage for usage in report.node_usage if context.is_authoritative_for(usage.node)]
@@ -77,7 +88,8 @@ def ingest(
         return _answer(tx, context, incomplete=None)
     incomplete = _write(tx, context)
     _remember(tx, context, body, incomplete)
-    return _answer(tx, context, incomplete)
+    answer = _answer(tx, context, incomplete)
+    return replace(answer, resend=True) if resend else answer
 
 
 def _is_admitted(
@@ -88,19 +100,25 @@ def _is_admitted(
     is_connected: node_claim.IsConnected,
     now: datetime,
 ) -> bool:
-    if report.node == UNNAMED:
-        return not node_claim.is_held_back(tx, agent.id)
+    own = proxmox_store.cluster_of(tx, agent.id)
+    cluster_pk = None if report.cluster is None and _is_standalone(report) else own
+    if (named := report.cluster) is not None:
+        known = proxmox_store.known_cluster(tx, agent.team_id, named.cluster_id, named.cluster_name)
+        cluster_pk = known.id if known else own
+    if report.node == UNNAMED:  # without the name of a node, nothing can show that it belongs to another cluster
+        return cluster_pk in (None, own) and not node_claim.is_held_back(tx, agent.id)
+    if cluster_pk is not None:
+        return node_claim.admit_to_cluster(tx, agent.id, cluster_pk, report.node, is_connected, now)
 
     def holders() -> list[agent_store.Agent]:
-        cluster_pk = proxmox_store.cluster_of(tx, agent.id)
-        if (named := report.cluster) is not None:
-            known = proxmox_store.known_cluster(tx, agent.team_id, named.cluster_id, named.cluster_name)
-            cluster_pk = known.id if known else cluster_pk
-        elif cluster_pk is None or _is_standalone(report):
-            return node_claim.holders_alone(tx, agent.id, agent.team_id, _machine(tx, agent, report, decoded))
-        return node_claim.holders_in_cluster(tx, agent.id, cluster_pk, report.node) if cluster_pk else []
+        if report.cluster is not None:
+            return []
+        return node_claim.holders_alone(tx, agent.id, agent.team_id, _machine(tx, agent, report, decoded), now)
 
-    return node_claim.admit(tx, agent.id, report.node, holders, is_connected, now)
+    if report.cluster is not None or _is_standalone(report):
+        node_claim.withdraw(tx, agent.id, now)
+    is_admitted = node_claim.admit(tx, agent.id, report.node, holders, is_connected, now)
+    return is_admitted and not node_claim.is_held_back(tx, agent.id)
 
 
 def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, seen: datetime) -> Place:

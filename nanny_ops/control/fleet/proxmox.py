@@ -20,7 +20,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet import data_handover, inventory_merge, node_claim
+from nanny_ops.control.fleet import admission, data_handover, guest_claim, inventory_merge, node_claim
 from nanny_ops.control.fleet.cluster import identify
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
@@ -54,7 +54,8 @@ def ingest_cluster(
 ) -> None:
     """Store an agent's report of its cluster, and move its earlier data there. Raises ``too_soon``."""
     _begin(tx, agent, now)
-    _require_admitted(tx, agent)
+    if not _may_join(tx, agent, report, now):
+        return  # an error would undo the claim
     known = identify(tx, agent, report)
     body = body | {"cluster_id": known.cluster_id} if known else body
     if (
@@ -121,7 +122,7 @@ def ingest_node(
     cluster_pk = proxmox_store.cluster_of(tx, agent.id)
     if cluster_pk is None:
         own = Machine(report.name, report.ip, data_handover.authority(body))
-        holders = partial(node_claim.holders_alone, tx, agent.id, agent.team_id, own)
+        holders = partial(node_claim.holders_alone, tx, agent.id, agent.team_id, own, now)
         if not own.authority:  # without a root CA it cannot take over from an agent that still reports
             _require_admitted(tx, agent)
         elif not node_claim.admit(tx, agent.id, report.name, holders, lambda _agent_id: False, now):
@@ -177,6 +178,8 @@ def ingest_guest(
     _require_admitted(tx, agent)
     place = _place(tx, agent, proxmox_store.cluster_of(tx, agent.id))
     known = proxmox_store.known_guest(tx, place.scope, report.vmid)
+    if known is not None and known.node != report.node and guest_claim.witness(tx, place.scope, known, agent.id, now):
+        return
     fresh = inventory_merge.guest_row(place, agent, report, body, now, now, known)
     unchanged = known is not None and (known.kind, known.body, known.gone_at) == (fresh.kind, body, None)
     if too_soon is not None and unchanged:
@@ -195,9 +198,21 @@ def _begin(tx: Tx, agent: HostAgent, now: datetime) -> None:
     tx.execute(agent_store.SEEN, {"agent": agent.id, "seen": now})
 
 
+def _may_join(tx: Tx, agent: HostAgent, report: ClusterReport, now: datetime) -> bool:
+    """Return whether a report of a cluster may be stored; it names no node, so the agent's host name counts."""
+    known = proxmox_store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
+    enrolled = agent_store.find(tx, agent.id)
+    if known is None or enrolled is None or enrolled.cluster_pk == known.id:
+        _require_admitted(tx, agent)
+        return True
+    return node_claim.admit_to_cluster(tx, agent.id, known.id, admission.host_name(enrolled), lambda _id: False, now)
+
+
 def _require_admitted(tx: Tx, agent: HostAgent) -> None:
     if node_claim.is_held_back(tx, agent.id):
-        raise Conflict("Another agent reports this node; see 'nanny-ops agent list'.")
+        raise Conflict(
+            "Another agent reports this node, or a user has yet to accept this one; see 'nanny-ops agent list'."
+        )
 
 
 def _place(tx: Tx, agent: HostAgent, cluster_pk: str | None) -> Place:

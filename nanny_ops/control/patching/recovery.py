@@ -14,12 +14,14 @@ import msgspec
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.orders import leases, lifecycle, order_kind, order_service
 from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.errors import NotFound, ValidationFailed
+from nanny_ops.errors import Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.recovery import KnownOrders, RecoveredOrder
 from nanny_ops.protocol.operation import MOVES, AckAnswer, Kind, Status
 from nanny_ops.protocol.order import MAX_TIMEOUT
@@ -79,7 +81,19 @@ def _rebuild(
     ):
         raise ValidationFailed("record: it is no order of this agent with this ID.", field="record")
     built = order_service.build(order_kind.find(kind).name, agent, _draft(kind, record), agent.id, now, now)
+    _require_own_guest(tx, agent, built.vmid)
     return replace(built, id=order_id, created_at=started_at)
+
+
+def _require_own_guest(tx: Tx, agent: Agent, vmid: int | None) -> None:
+    """Raise Forbidden for a guest of another node: nothing shows that the order existed, and its result would count."""
+    guest = proxmox_store.known_guest(tx, agent.cluster_pk, vmid) if agent.cluster_pk and vmid else None
+    if guest is None:
+        return
+    on_node = [last.agent_id for last in inventory_store.reporters_on(tx, guest.scope, guest.node, except_agent="")]
+    is_elsewhere = bool(on_node) or inventory_store.reporter(tx, agent.id) is not None
+    if is_elsewhere and agent.id not in on_node:
+        raise Forbidden(f"Guest {vmid} is on {guest.node}, which is not the node of this agent.")
 
 
 def _draft(kind: str, record: dict[str, Any]) -> Draft:

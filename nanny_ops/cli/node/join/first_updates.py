@@ -58,7 +58,7 @@ def faults_of(found: JoinProgress, agent_id: str, nodes: Collection[str], *, min
 
 def _faults(agent: JoinedAgent, *, minor: bool) -> Iterator[str]:
     if agent.duplicate_identity:
-        yield "Another agent has this node or this identity; the agent's page in the console says what to do."
+        yield "Its agent waits for your decision; 'nanny-ops agent list' and its page in the console say which."
     if agent.health_status != "healthy" or not agent.settled:
         yield "Its agent has not reported; run 'nanny-agent status' there."
     for problem in agent.problems:

@@ -132,7 +132,7 @@ def revoke(agent: Name) -> None:
 
 @app.command("confirm")
 def confirm(agent: Name) -> None:
-    """Let a duplicate get orders again, once its clone is stopped or has its own identity."""
+    """Accept an agent that waits: a new node of a cluster, or one whose clone is stopped."""
     with connect() as client:
         confirmed = client.confirm_agent(find_agent(client, agent)["agent_id"])
     typer.echo(plain(f"{confirmed['hostname']} ({confirmed['agent_id']}) gets orders."))

@@ -55,6 +55,11 @@ class Visible:
         return and_(tokens.c.kind.in_(self.kinds), condition)
 
 
+def created_at(tx: Tx, token_id: str) -> datetime | None:
+    """Return when a token of any team was made; None if it has been deleted."""
+    return tx.connection.execute(select(tokens.c.created_at).where(tokens.c.id == token_id)).scalar()
+
+
 def add(tx: Tx, token: Token) -> None:
     """Write a new token."""
     tx.connection.execute(insert(tokens).values(**vars(token)))

@@ -4,16 +4,21 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 
-from sqlalchemy import bindparam, delete, insert, select, update
+from sqlalchemy import bindparam, case, delete, insert, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import duplicates
-from nanny_ops.control.db.tables.proxmox import node_claims
+from nanny_ops.control.db.tables.proxmox import clusters, node_claims
 
-_CONTESTED = (node_claims.c.agent_id == duplicates.c.agent_id) & (node_claims.c.state == "contested")
+_CLAIM = (node_claims.c.agent_id == duplicates.c.agent_id) & node_claims.c.state.in_(
+    ("contested", "disputed", "unproven")
+)
+_HOLDER = case((node_claims.c.state != "unproven", node_claims.c.holder_id)).label("holder_id")
 _CURRENT = (
-    select(duplicates, node_claims.c.holder_id)
-    .select_from(duplicates.outerjoin(node_claims, _CONTESTED))
+    select(duplicates, _HOLDER, node_claims.c.node.label("claimed"), clusters.c.cluster_name)
+    .select_from(
+        duplicates.outerjoin(node_claims, _CLAIM).outerjoin(clusters, clusters.c.id == node_claims.c.holder_id)
+    )
     .where(duplicates.c.until.is_(None) | (duplicates.c.until > bindparam("now")))
 )
 _OF_TEAM = _CURRENT.where(duplicates.c.team_id == bindparam("team"))
@@ -31,6 +36,9 @@ class Duplicate:
     reason: str
     #: The agent whose node it reports.
     holder_id: str | None = None
+    #: The name of that node or the number of a guest, and the cluster if the node has no agent.
+    claimed: str | None = None
+    cluster_name: str | None = None
 
 
 def put(tx: Tx, duplicate: Duplicate) -> None:

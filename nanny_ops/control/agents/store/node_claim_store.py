@@ -1,4 +1,4 @@
-"""Claims of agents on nodes that other agents report."""
+"""Claims of agents on the nodes and guests of other agents, and on nodes of clusters."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -9,7 +9,15 @@ from sqlalchemy import delete, insert, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import node_claims as rows
 
-State = Literal["waiting", "granted", "contested", "confirmed"]
+State = Literal[
+    "waiting", "granted", "contested", "confirmed", "unlisted", "unproven", "admitted", "moving", "disputed"
+]
+#: The states of a claim on a node without an agent; ``holder_id`` is then the cluster.
+ON_CLUSTER = ("unlisted", "unproven", "admitted")
+#: The states of a claim on a guest; ``node`` is then its number.
+ON_GUEST = ("moving", "disputed")
+#: The states in which an agent's reports of Proxmox VE are not stored.
+HELD_BACK = ("waiting", "contested", "unlisted", "unproven")
 
 
 @dataclass(frozen=True)
@@ -35,6 +43,12 @@ def remove(tx: Tx, agent_id: str) -> None:
     tx.connection.execute(delete(rows).where(rows.c.agent_id == agent_id))
 
 
+def of_agent(tx: Tx, agent_id: str) -> Claim | None:
+    """Return the claim of an agent."""
+    row = tx.connection.execute(select(rows).where(rows.c.agent_id == agent_id)).first()
+    return None if row is None else Claim(**row._mapping)
+
+
 def involving(tx: Tx, agent_id: str) -> list[Claim]:
     """Return the claim of an agent, and those on its node."""
     condition = (rows.c.agent_id == agent_id) | (rows.c.holder_id == agent_id)
@@ -43,5 +57,5 @@ def involving(tx: Tx, agent_id: str) -> list[Claim]:
 
 def undecided(tx: Tx) -> list[Claim]:
     """Return the claims of all teams that time or a report may still change."""
-    query = select(rows).where(rows.c.state.in_(("waiting", "granted")))
+    query = select(rows).where(rows.c.state.in_(("waiting", "granted", "unlisted")))
     return [Claim(**row._mapping) for row in tx.connection.execute(query)]

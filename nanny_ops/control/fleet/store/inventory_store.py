@@ -132,6 +132,17 @@ def guests_of(tx: Tx, key: str, *, node: str | None, vmids: Collection[int]) -> 
     return found
 
 
+def guests_elsewhere(tx: Tx, key: str, stated: Collection[tuple[int, str]]) -> list[Row[Any]]:
+    """Return the guests, without bodies, that are stored on another node than a pair of VMID and node says."""
+    light = select(*guests.c["id", "vmid", "kind", "node", "moved_at", "told_at"]).where(guests.c.scope == key)
+    found: dict[int, Row[Any]] = {}
+    for node in {node for _, node in stated}:
+        for chunk in chunks(sorted({vmid for vmid, on in stated if on == node})):
+            rows = tx.connection.execute(light.where(guests.c.node != node, guests.c.vmid.in_(chunk)))
+            found.update({row.vmid: row for row in rows})
+    return list(found.values())
+
+
 def bodies_of(tx: Tx, key: str, vmids: Collection[int]) -> dict[int, dict[str, Any]]:
     """Return the last reported bodies of these guests."""
     found: dict[int, dict[str, Any]] = {}

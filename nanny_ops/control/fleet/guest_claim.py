@@ -1,0 +1,97 @@
+"""An agent of a cluster reports a guest that was on another node: it has migrated, or the agent is wrong.
+
+The agent of the former node is the witness. The guest moves once that agent no longer lists it, or is silent, as after
+a failover. If both keep listing it, it stays, and the agent that claims it is a duplicate until one of them stops.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents import query as query_service
+from nanny_ops.control.agents.store import agent_store, node_claim_store
+from nanny_ops.control.agents.store.node_claim_store import ON_GUEST, Claim
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import admission, series
+from nanny_ops.control.fleet.admission import QUIET
+from nanny_ops.control.fleet.inventory_merge import GuestReport, MergeContext
+from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.fleet.store.inventory_store import Reporter
+from nanny_ops.protocol.text.clock import EPOCH, SECOND
+
+
+def screen(tx: Tx, context: MergeContext) -> tuple[MergeContext, bool]:
+    """Return a report without the guests that other agents still have, and whether its agent must send all again."""
+    if context.place.cluster_pk is None:
+        return context, False
+    report = context.report
+    bodies: list[GuestReport] = [*report.lxc, *report.qemu]
+    stated = [(one.vmid, one.node) for one in report.usage] + [(one.vmid, one.node) for one in bodies]
+    stated = [(vmid, node) for vmid, node in stated if context.is_authoritative_for(node)]
+    rows = inventory_store.guests_elsewhere(tx, context.place.scope, stated)
+    kept: dict[int, Reporter] = {}
+    resend = False
+    for row in rows:
+        if _returns(context, row):
+            if all(one.vmid != row.vmid for one in bodies):
+                inventory_store.mark_guests(tx, [row.id], node=report.node, moved_at=context.now, told_at=context.at)
+                resend = True
+        elif holder := witness(tx, context.place.scope, row, context.agent.id, context.now):
+            kept[row.vmid] = holder
+    if context.is_first_part or kept:
+        _dispute(tx, context, kept)
+    if not kept:
+        return context, resend
+    allowed = replace(
+        report,
+        lxc=[one for one in report.lxc if one.vmid not in kept],
+        qemu=[one for one in report.qemu if one.vmid not in kept],
+        usage=[one for one in report.usage if one.vmid not in kept],
+    )
+    decoded = [body for one, body in zip(bodies, context.guests, strict=True) if one.vmid not in kept]
+    return replace(context, report=allowed, guests=decoded), True
+
+
+def witness(tx: Tx, scope: str, guest: Any, except_agent: str, now: datetime) -> Reporter | None:
+    """Return the last report of another agent that is not silent, and has a stored guest on its node."""
+    for last in inventory_store.reporters_on(tx, scope, guest.node, except_agent):
+        agent = agent_store.find(tx, last.agent_id)
+        is_heard = agent is not None and agent.status != "revoked" and not admission.is_silent(agent, now)
+        if is_heard and last.until >= now and _lists(last, guest):
+            return last
+    return None
+
+
+def _lists(last: Reporter, guest: Any) -> bool:
+    return last.usage is not None and f"{guest.kind}/{guest.vmid}" in series.unpack(last.usage).keys
+
+
+def _returns(context: MergeContext, guest: Any) -> bool:
+    """Return whether a guest was taken from the agent's node while the agent was silent, and it still has the guest."""
+    last = context.last
+    if last is None or last.scope != context.place.scope or (guest.told_at or EPOCH) > context.at:
+        return False
+    was_silent = (guest.moved_at or EPOCH) - last.heard_at >= QUIET * SECOND
+    is_own = any((one.vmid, one.node) == (guest.vmid, context.report.node) for one in context.report.usage)
+    return was_silent and is_own and _lists(last, guest)
+
+
+def _dispute(tx: Tx, context: MergeContext, kept: Mapping[int, Reporter]) -> None:
+    """Follow one of the claimed guests; a migration is over within a reading, so only a lasting claim is flagged."""
+    agent, now = context.agent, context.now
+    claim = node_claim_store.of_agent(tx, agent.id)
+    if claim is not None and claim.state in ON_GUEST:
+        if holder := kept.get(int(claim.node)):
+            if claim.state == "moving" and holder.heard_at >= claim.since + QUIET * SECOND:
+                node_claim_store.put(tx, replace(claim, state="disputed"))
+                duplicate_service.flag(tx, agent.id, duplicate_service.CLAIMED_GUEST, now)
+            return
+        node_claim_store.remove(tx, agent.id)
+        duplicate_service.clear_claim(tx, agent.id, now)
+        claim = None
+    if kept and claim is None:
+        vmid = min(kept)
+        node_claim_store.put(tx, Claim(agent.id, agent.team_id, kept[vmid].agent_id, str(vmid), now, "moving"))
+    query_service.ask(tx, {holder.agent_id for holder in kept.values()}, "proxmox", now)
