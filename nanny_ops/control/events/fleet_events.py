@@ -44,7 +44,7 @@ KINDS: dict[str, str] = {
     "restart.settled": "a host or guest does not need a restart any more",
     "node.resting": "a node is paused after repeated failures; failures, reason and end of the pause",
     "node.resumed": "the pause of a node has ended; the order or user that ended it",
-    "agent.duplicate": "an agent is a clone or reports another agent's node, and gets no orders; agent and reason",
+    "agent.duplicate": "an agent is a clone or claims a node or guest, and gets no orders; agent and reason",
     "agent.confirmed": "an agent that was a duplicate gets orders again; agent",
     "control_plane.moved": "the control plane's machine has lost the address of public_url; from, to and reason",
     "maintenance.created": "a maintenance of nodes was started",

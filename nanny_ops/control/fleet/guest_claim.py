@@ -1,7 +1,8 @@
 """An agent of a cluster reports a guest that was on another node: it has migrated, or the agent is wrong.
 
-The agent of the former node is the witness. The guest moves once that agent no longer lists it, or is silent, as after
-a failover. If both keep listing it, it stays, and the agent that claims it is a duplicate until one of them stops.
+The witness is the agent of the former node, or the cluster's reporter if it speaks for that node. The guest moves once
+the witness no longer lists it, or is silent, as after a failover. If both keep listing it, it stays, and the agent that
+claims it for its own node is a duplicate until one of them stops.
 """
 
 from collections.abc import Mapping
@@ -41,7 +42,8 @@ def screen(tx: Tx, context: MergeContext) -> tuple[MergeContext, bool]:
         elif holder := witness(tx, context.place.scope, row, context.agent.id, context.now):
             kept[row.vmid] = holder
     if context.is_first_part or kept:
-        _dispute(tx, context, kept)
+        own = {vmid for vmid, node in stated if node == report.node}
+        _dispute(tx, context, {vmid: holder for vmid, holder in kept.items() if vmid in own})
     if not kept:
         return context, resend
     allowed = replace(
@@ -55,13 +57,26 @@ def screen(tx: Tx, context: MergeContext) -> tuple[MergeContext, bool]:
 
 
 def witness(tx: Tx, scope: str, guest: Any, except_agent: str, now: datetime) -> Reporter | None:
-    """Return the last report of another agent that is not silent, and has a stored guest on its node."""
-    for last in inventory_store.reporters_on(tx, scope, guest.node, except_agent):
+    """Return the last report of another agent that is not silent, and still lists a stored guest."""
+    reports = inventory_store.reporters_on(tx, scope, guest.node, except_agent)
+    cluster = inventory_store.scope(tx, scope)
+    if cluster is not None and cluster.speaker and cluster.speaker != except_agent:
+        reports += filter(None, [inventory_store.reporter(tx, cluster.speaker)])
+    for last in reports:
         agent = agent_store.find(tx, last.agent_id)
         is_heard = agent is not None and agent.status != "revoked" and not admission.is_silent(agent, now)
-        if is_heard and last.until >= now and _lists(last, guest):
+        if is_heard and last.scope == scope and last.until >= now and _lists(last, guest):
             return last
     return None
+
+
+def yield_on_entry(tx: Tx, agent_id: str, cluster_pk: str, now: datetime) -> None:
+    """Let the cluster's guests prevail over those of the same numbers that a new member has reported on its own."""
+    own = inventory_store.guests_of(tx, agent_id, node=None, vmids=())
+    known = inventory_store.guests_of(tx, cluster_pk, node=None, vmids=()) if own else {}
+    shared = [vmid for vmid in own.keys() & known.keys() if own[vmid].node != known[vmid].node]
+    outranked = [own[vmid].id for vmid in shared if witness(tx, cluster_pk, known[vmid], agent_id, now)]
+    inventory_store.mark_guests(tx, outranked, updated_at=EPOCH)  # the merge keeps the newer report
 
 
 def _lists(last: Reporter, guest: Any) -> bool:

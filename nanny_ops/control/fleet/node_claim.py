@@ -16,7 +16,7 @@ from nanny_ops.control.agents.store import agent_store, node_claim_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.agents.store.node_claim_store import HELD_BACK, ON_CLUSTER, ON_GUEST, Claim
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import admission, data_handover
+from nanny_ops.control.fleet import admission, data_handover, guest_claim
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.errors import Conflict
@@ -45,7 +45,10 @@ def admit_to_cluster(
     holders = _with_better_right(tx, agent_id, seated) or _of_single_objects(tx, agent, cluster_pk, node)
     if not admit(tx, agent_id, node, lambda: holders, is_connected, now):
         return False
-    return _enter(tx, agent, cluster_pk, node, now)
+    if not _enter(tx, agent, cluster_pk, node, now):
+        return False
+    guest_claim.yield_on_entry(tx, agent_id, cluster_pk, now)
+    return True
 
 
 def holders_alone(tx: Tx, agent_id: str, team_id: str, own: Machine, now: datetime) -> list[Agent]:
@@ -174,7 +177,7 @@ def _enter(tx: Tx, agent: Agent, cluster_pk: str, node: str, now: datetime) -> b
 
 def _of_single_objects(tx: Tx, agent: Agent, cluster_pk: str, node: str) -> list[Agent]:
     """Return the older agents of a cluster that report object by object; only their host name tells their node."""
-    if agent.cluster_pk == cluster_pk:
+    if agent.cluster_pk == cluster_pk or node not in inventory_store.node_names(tx, cluster_pk):
         return []
     named = [one for one in admission.members(tx, agent.team_id, cluster_pk) if admission.host_name(one) == node]
     return [one for one in named if inventory_store.reporter(tx, one.id) is None]

@@ -9,7 +9,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import next_steps
-from nanny_ops.control.release_upgrades import table as readiness_table
+from nanny_ops.control.release_upgrades import table
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.assistant import ToolResult
@@ -59,7 +59,7 @@ def _final(view: FleetView, order: StoredOrder, own: TargetVerdict) -> TargetVer
 
 def release_readiness(view: FleetView, args: Filter) -> ToolResult:
     """Say whether hosts and guests are ready for the next release of their system, by their last check."""
-    known = {row.guest_id or row.agent_id: row for row in readiness_table.rows(view.tx, view.person.teams, view.now)}
+    known = {row.guest_id or row.agent_id: row for row in table.rows(view.tx, view.person.teams, view.now)}
     found: dict[Target, ReadinessRow] = {}
     for target in args.machines(view):
         key = target.agent.id if target.agent and not target.vmid else target.id

@@ -19,6 +19,7 @@ from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.operator_client import EMAIL, PASSWORD, submit
 from tests.unit.control.fleet.site import Real, Site
+from tests.unit.control.patching.test_recovery import COMMON, RECORDS
 
 HOUR, DAY = 3600, 86_400
 #: The fixture ``fleet`` takes every caller of an agent's route for one agent; here their tokens count.
@@ -259,6 +260,21 @@ def test_a_guest_stays_with_the_agent_that_still_has_it(home: Cluster, liar: str
     assert home.waits(home.ids[liar]) == ""
 
 
+def test_the_reporter_of_the_cluster_is_the_witness_for_a_node_without_an_agent(home: Cluster) -> None:
+    home.lie(home.ids["pve2"], "pve2")
+    assert home.places()[903] == ("pve3", "running")
+    home.guests[903].node = "pve2"
+    home.live()
+    assert home.runner(903) == home.ids["pve2"]
+
+
+def test_a_new_member_does_not_bring_the_guests_of_others_along(home: Cluster) -> None:
+    third = home.register("pve3", home.line)
+    home.lie(third, "pve3", cluster=None)
+    home.tell(third, "pve3")
+    assert [home.runner(vmid) for vmid in home.guests] == [*home.ids.values(), third]
+
+
 def test_a_guest_that_was_taken_from_a_silent_agent_returns_with_it(home: Cluster) -> None:
     home.now += timedelta(minutes=2)
     home.lie(home.ids["pve2"], "pve2")
@@ -279,8 +295,8 @@ def test_no_agent_reports_an_order_of_another_one_or_makes_one_up(home: Cluster)
 
     def recover(agent_id: str) -> int:
         lost = f"patch-{uuid.uuid4()}"
-        record = {"id": lost, "agent_id": agent_id, "kind": "patch", "target": "lxc:901", "mode": "apply"}
-        body = {"record": record | {"timeout_seconds": 60}, "claim": "c", "started_at": stamp(home.now)}
+        record = {"id": lost, "agent_id": agent_id, "kind": "patch", "target": "lxc:901"}
+        body = {"record": COMMON | RECORDS["patch"] | record, "claim": "c", "started_at": stamp(home.now)}
         return home.post(agent_id, f"/api/operations/{lost}/recover", body).status_code
 
     assert (recover(other), recover(owner)) == (403, 200)
