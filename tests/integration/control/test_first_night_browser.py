@@ -107,6 +107,7 @@ def edit_the_schedule(page: Page) -> None:
 
 
 def change_the_window(page: Page) -> None:
+    page.locator("#more summary").click()
     press(page, "Windows", "link")
     look_at(page, "windows")
     press(page, "weekly", "link")
