@@ -319,7 +319,9 @@ def test_the_preview_of_a_rehearsal_names_the_targets_that_have_no_clone(fleet: 
     assert "db: Only containers are rehearsed. It is not patched." in warnings
 
 
-@pytest.mark.parametrize(("hours", "words"), [(5, "wiki (3 updates,"), (72, "wiki (no updates that are old enough)")])
+@pytest.mark.parametrize(
+    ("hours", "words"), [(5, "wiki (3 updates,"), (72, "wiki, with no updates that are old enough")]
+)
 def test_the_preview_counts_the_updates_that_are_old_enough_at_the_next_run(
     fleet: PackagedFleet, hours: int, words: str
 ) -> None:

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from nanny_ops.cli.operator.patching.patch_view import SHOWN_HERE, idle_notice, show_order, summary
+from nanny_ops.cli.operator.patching.patch_view import idle_notice, show_order, summary
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import PatchReport, Protection, SavedEvidence
 from nanny_ops.protocol.text.clock import now, stamp
@@ -81,8 +81,9 @@ def test_a_log_that_an_earlier_release_stored_as_one_line_is_shown_in_lines(caps
 
 
 def test_patch_show_never_advises_to_run_itself() -> None:
-    assert {name for name, code in CODES.items() if "patch show" in code.remedy} == SHOWN_HERE
-    verdict = TargetVerdict(level="warning", reasons=[VerdictReason(code=code) for code in SHOWN_HERE])
+    codes = [name for name, code in CODES.items() if "patch show" in code.remedy]
+    assert codes
+    verdict = TargetVerdict(level="warning", reasons=[VerdictReason(code=code) for code in codes])
     assert "what to do" not in told(replace(ENDED, outcome="ok", verdict=verdict))
 
 
