@@ -11,13 +11,14 @@ from nanny_ops.installer import bundle, container, control_plane, options, uplin
 from nanny_ops.installer.answer import Invitation
 from nanny_ops.installer.bundle import Package
 from nanny_ops.installer.container import MEMORY, Plan
-from nanny_ops.installer.control_plane import PROGRAM, TLS, ControlPlane, Installed
+from nanny_ops.installer.control_plane import PROGRAM, ControlPlane, Installed
 from nanny_ops.installer.host import Host
 from nanny_ops.installer.on_machine import ask_email
 from nanny_ops.installer.options import LEVELS, OF_CONTAINER, Options
 from nanny_ops.installer.proxmox import DISK, Network, Node
 from nanny_ops.installer.terminal import Terminal, yes_or_no
 from nanny_ops.protocol.agents import join_script
+from nanny_ops.protocol.agents.join_script import Address
 from nanny_ops.protocol.pve.pve_access import AUDITOR, FOR_JOBS, READER, WORKER, privilege_names
 
 #: The identity of a registered agent, and what its node allows.
@@ -52,7 +53,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
     invitation: Invitation | None = None
     try:
         invitation = plane.invite(installed.admin)
-        if not wanted.no_join and _belongs_elsewhere(host, plane, installed):
+        if not wanted.no_join and _belongs_elsewhere(host, invitation.address):
             terminal.say("This node has joined another control plane, and stays there. The join command would move it.")
         elif not wanted.no_join:
             _join(node, invitation, package, wanted, terminal)
@@ -158,11 +159,14 @@ def _resume(node: Node, vmid: int, wanted: Options, terminal: Terminal) -> Optio
     return wanted if node.host.succeeds("test", "-e", POLICY) else _with_level(wanted, terminal)
 
 
-def _belongs_elsewhere(host: Host, plane: ControlPlane, installed: Installed) -> bool:
-    """Return whether the node's agent is registered, but knows neither this control plane's address nor its CA."""
-    if not host.succeeds("test", "-e", IDENTITY) or f'"{installed.url}"' in host.read(AGENT_SETTINGS):
+def _belongs_elsewhere(host: Host, address: Address) -> bool:
+    """Return whether the node's agent is registered, but knows neither this control plane's address nor its CA.
+
+    The values compared are those that the join would use, so that a container cannot pose as another control plane.
+    """
+    if not host.succeeds("test", "-e", IDENTITY) or f'"{address.url}"' in host.read(AGENT_SETTINGS):
         return False
-    return host.read(AGENT_CA).strip() != plane.host.read(f"{TLS}/ca.pem").strip()
+    return not address.authority or host.read(AGENT_CA).strip() != address.authority.strip()
 
 
 def _join(node: Node, invitation: Invitation, package: Package, wanted: Options, terminal: Terminal) -> None:

@@ -194,3 +194,16 @@ def test_errors_and_reports_that_quote_the_container_cannot_steer_the_terminal(s
     site.answer("join-fails", "")
     code, said = site.install("--yes")
     assert (code, f"\n  | Now run: {COMMAND}" in said) == (1, True)
+
+
+@pytest.mark.parametrize(("authority", "joins"), [(CA, True), (CA.replace("AAAA", "BBBB"), False), ("", False)])
+def test_a_container_gets_no_node_of_another_control_plane_by_claiming_its_address(
+    site: Site, monkeypatch: pytest.MonkeyPatch, authority: str, joins: bool
+) -> None:
+    monkeypatch.setattr(on_node, "AGENT_SETTINGS", "agent.toml")
+    monkeypatch.setattr(on_node, "AGENT_CA", "ca.pem")
+    for name, text in {"identity": "", "policy": "", "agent.toml": f'url = "{URL}"', "ca.pem": CA}.items():
+        (site.folder / name).write_text(text)
+    site.answer("join", site.invitation | {"url": "https://192.0.2.66:8443", "authority": authority})
+    code, said = site.install()
+    assert (code, bool(site.joined), "has joined another control plane" in said) == (0, joins, not joins)
