@@ -320,7 +320,7 @@ def test_the_preview_of_a_rehearsal_names_the_targets_that_have_no_clone(fleet: 
 
 
 @pytest.mark.parametrize(
-    ("hours", "words"), [(5, "wiki (3 updates,"), (72, "wiki, with no updates that are old enough")]
+    ("hours", "words"), [(5, "wiki (3 updates,"), (72, "wiki, mail and db, with no updates that are old enough")]
 )
 def test_the_preview_counts_the_updates_that_are_old_enough_at_the_next_run(
     fleet: PackagedFleet, hours: int, words: str
