@@ -20,7 +20,7 @@ from nanny_ops.machine.interface.plan import HookScript, Plan
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import rehearsal, release_upgrade
-from nanny_ops.protocol.agents.policy import no_own_scripts
+from nanny_ops.protocol.agents.policy import no_command_probes
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Kind, Outcome
@@ -236,7 +236,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         return None
     if signed and any(probe.kind == "command" for probe in record.probes):
         if not scripts.policy.allows_own_scripts(target):
-            raise Refused(Outcome.REFUSED, no_own_scripts("command probes", target))
+            raise Refused(Outcome.REFUSED, no_command_probes(target))
         message = "This machine requires signed scripts, and probe commands are unsigned; use a hook instead."
         raise Refused(Outcome.REFUSED, message)
     dry = record.mode == "dry-run"

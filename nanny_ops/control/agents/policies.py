@@ -26,6 +26,7 @@ from nanny_ops.protocol.agents.policy import (
     how_to_allow,
     how_to_allow_feature,
     how_to_allow_order,
+    no_command_probes,
     no_own_scripts,
 )
 from nanny_ops.protocol.patch_order import PatchOptions
@@ -84,7 +85,11 @@ def require_allowed(
             raise Conflict(refusal + remedies.get(subject, ""), policy=policy.file)
     own = [script for script in scripts if not script.shipped]
     if own and not allows_own_scripts(policy.own_scripts, target):
-        _refuse_own(agent, reported, target, f"the script {own[0].name}")
+        _refuse(
+            agent,
+            reported,
+            no_own_scripts(f"the script {own[0].name}", target, f"The local policy of {agent.hostname}"),
+        )
 
 
 def require_no_own_steps(tx: Tx, agent: Agent, vmid: int | None, options: PatchOptions, now: datetime) -> None:
@@ -96,12 +101,16 @@ def require_no_own_steps(tx: Tx, agent: Agent, vmid: int | None, options: PatchO
     if reported is None or reported.at < now - MAX_REPORT_AGE:
         return
     if not allows_own_scripts(_restored(reported).own_scripts, target):
-        _refuse_own(agent, reported, target, "hooks" if options.hooks else "command probes")
+        subject = f"The local policy of {agent.hostname}"
+        _refuse(
+            agent,
+            reported,
+            no_own_scripts("hooks", target, subject) if options.hooks else no_command_probes(target, subject),
+        )
 
 
-def _refuse_own(agent: Agent, reported: policy_store.ReportedPolicy, target: str, what: str) -> NoReturn:
+def _refuse(agent: Agent, reported: policy_store.ReportedPolicy, refusal: str) -> NoReturn:
     query_service.record_forbidden(agent, reported.at)
-    refusal = no_own_scripts(what, target, f"The local policy of {agent.hostname}")
     raise Conflict(refusal, policy=_restored(reported).file)
 
 

@@ -10,7 +10,7 @@ from nanny_ops.machine.interface.verbs import ScriptJob
 from nanny_ops.machine.trust.policy import HOST, Policy
 from nanny_ops.machine.trust.trusted_keys import TrustedKey
 from nanny_ops.patch_scripts import shipped
-from nanny_ops.protocol.agents.policy import no_own_scripts
+from nanny_ops.protocol.agents.policy import no_command_probes, no_own_scripts
 
 # No value begins with a hyphen or has a slash, a space or a quote, so none becomes an option, a file or a second word.
 _NAME = r"[A-Za-z0-9_][A-Za-z0-9_.+:@-]*"
@@ -53,7 +53,7 @@ def refusal(policy: Policy, job: ScriptJob) -> str:
     if job.plan is not None and job.plan.hooks:
         return no_own_scripts("hooks", target)
     if job.plan is not None and any(probe.kind == "command" for probe in job.plan.probes):
-        return no_own_scripts("command probes", target)
+        return no_command_probes(target)
     for argument in job.argv:
         if not is_known(argument):
             return no_own_scripts(f"the argument {argument[:64]!r}", target)

@@ -26,7 +26,7 @@ POLICY_FEATURES: dict[PolicyFeature, str] = {
     "images": "update the images of Docker Compose projects",
     "rehearsals": "try a patch on a clone of its container first",
     "release-upgrades": "upgrade a guest to its next release",
-    "own-scripts": "run operators' scripts, hooks and command probes in guests",
+    "own-scripts": "run operators' scripts and hooks in guests",
     "own-scripts-on-host": "run them on the host, as root",
 }
 #: The command that gives a node the strict form.
@@ -50,11 +50,23 @@ def allows_own_scripts(own_scripts: Collection[str] | None, target: str) -> bool
 
 def no_own_scripts(what: str, target: str, subject: str = "The local policy") -> str:
     """Return the refusal of code that did not come with the agent, with the command that allows it."""
-    where, feature = ("on the host", "own-scripts-on-host") if target == "host" else ("in guests", "own-scripts")
+    where = "on the host" if target == "host" else "in guests"
     return (
         f"{subject} does not allow {what}: only the scripts that came with the agent may run {where}. "
-        f"To allow others, run 'nanny-agent allow {feature}' on the node."
+        f"To allow others, run 'nanny-agent allow {_own_scripts_feature(target)}' on the node."
     )
+
+
+def no_command_probes(target: str, subject: str = "The local policy") -> str:
+    """Return the refusal of a command probe; nobody signs one, so allowing own scripts does not allow it."""
+    return (
+        f"{subject} does not allow command probes: put the check into /etc/nanny-ops/checks.d of the target. "
+        f"A hook works too, after 'nanny-agent allow {_own_scripts_feature(target)}' on the node."
+    )
+
+
+def _own_scripts_feature(target: str) -> PolicyFeature:
+    return "own-scripts-on-host" if target == "host" else "own-scripts"
 
 
 def how_to_allow_order(kind: str, file: str) -> str:
