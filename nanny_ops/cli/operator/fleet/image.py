@@ -16,7 +16,7 @@ app = Noun("Container images of guests, and their updates.", cls=with_default("l
 COLUMNS: dict[str, Column] = {
     "guest": "who",
     "project": "project",
-    "service": "service",
+    "service": Extra("service"),  # or a narrow window has no room for the state
     "image": "image",
     "state": "state",
     "first seen": Extra(("first_seen_at", age)),

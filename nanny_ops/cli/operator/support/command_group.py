@@ -24,6 +24,8 @@ DISPLAY_OPTIONS = frozenset({"as_json", "limit", "watch", "every", "local", "wid
 WIDENING_OPTIONS = frozenset({"--all", "--gone"})
 #: What a list contains, if that is not the plural of its noun.
 PLURALS = {
+    "nanny-ops cve accepted": "accepted risks",
+    "nanny-ops hold proposals": "proposals",
     "nanny-ops audit list": "entries",
     "nanny-ops chat list": "conversations",
     "nanny-ops event list": "events",
