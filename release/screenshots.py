@@ -10,9 +10,10 @@ from playwright.sync_api import Page
 
 from nanny_ops.errors import NannyError
 from nanny_ops.lab.demo import demo, demo_tour
+from nanny_ops.lab.demo.stage import EMAIL
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.mounts import remove_tree
-from tests.support import browser
+from tests.support import browser, console_demo
 
 IMAGES = Path(__file__).parent.parent / "docs" / "images"
 
@@ -24,15 +25,16 @@ def main() -> int:
         sys.exit(f"screenshots: real containers are needed. {' '.join(missing)}")
     home = Path(tempfile.mkdtemp(prefix="nanny-demo-"))
     try:
-        with demo.running(home, 0, {}) as started:
-            demo_tour.prepare(started.stage.http, started.lab)
+        with demo.after_the_night(home, 0) as (stage, lab):
+            demo_tour.prepare(stage, lab)
             with browser.launch() as chromium:
-                page = chromium.new_page(base_url=started.stage.url, viewport={"width": 1440, "height": 900})
+                page = chromium.new_page(base_url=stage.url, viewport={"width": 1440, "height": 900})
                 page.set_default_timeout(90_000)
                 page.on("dialog", lambda dialog: dialog.accept())
-                page.request.post("/console/sign-in", form={"email": demo.EMAIL, "password": started.stage.password})
-                _patch(page)
-                _tour(page)
+                page.request.post("/console/sign-in", form={"email": EMAIL, "password": stage.password})
+                _morning(page)
+                console_demo.plan_rollout(stage)
+                _work(page)
     except NannyError as error:
         sys.exit(f"screenshots: {error}")
     finally:
@@ -40,33 +42,32 @@ def main() -> int:
     return 0
 
 
-def _patch(page: Page) -> None:
+def _morning(page: Page) -> None:
+    page.goto("/console")
+    _save(page, "overview")
+    page.goto("/console/updates")
+    _save(page, "updates")
+    page.goto("/console/schedules")
+    _save(page, "calendar")
+    page.emulate_media(color_scheme="dark")
     page.goto("/console/guests")
-    for name in ("web1", "mail1"):
-        page.get_by_label(f"Select {name}").check()
+    _save(page, "guests")
+    _press(page, "db1")
+    _save(page, "guest")
+    page.emulate_media(color_scheme="light")
+
+
+def _work(page: Page) -> None:
+    _press(page, "Guests", "web1", "Investigate")
+    _save(page, "investigation", "#cause-1")
+    _press(page, "Guests")
+    page.get_by_label("Select web1").check()
     _press(page, "Dry run for selected")
     _save(page, "dry-run", "#apply")
     _press(page, "Patch as shown")
     page.locator("#packages").wait_for()
     _press(page, "web1")
     _save(page, "order")
-
-
-def _tour(page: Page) -> None:
-    _press(page, "Guests", "db1", "Investigate")
-    _save(page, "investigation", "#cause-1")
-    _press(page, "Overview")
-    _save(page, "overview")
-    _press(page, "Updates")
-    _save(page, "updates")
-    _press(page, "Schedules")
-    _save(page, "calendar")
-    page.emulate_media(color_scheme="dark")
-    _press(page, "Guests")
-    _save(page, "guests")
-    _press(page, "db1")
-    _save(page, "guest")
-    page.emulate_media(color_scheme="light")
     _press(page, "Overview", "Rollout security-updates is awaiting approval", "Review plan", "Approve this plan")
     if page.get_by_role("button", name="Approve this plan").count():  # the patch above has changed the plan
         _press(page, "Approve this plan")

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shlex
 import signal
 import subprocess
 import threading
@@ -13,6 +14,8 @@ from nanny_ops.errors import MachineError, ProgramTimeout
 
 #: Seconds a program gets to end by itself.
 GRACE = 25
+#: Characters of its output that an error shows.
+MAX_SHOWN = 2000
 
 
 class Child:
@@ -37,6 +40,11 @@ class Child:
         """Return what it has written so far."""
         return self.log.read_text(errors="replace")
 
+    def failure(self, what: str) -> str:
+        """Return a message with the end of its output, since the log is removed with the demo."""
+        output = self.output()[-MAX_SHOWN:].rstrip()
+        return f"{self.name} {what}. " + (f"The end of its output:\n{output}" if output else "It has printed nothing.")
+
     def await_line(self, pattern: str, deadline: float) -> str:
         """Return the first line that holds a text, within ``deadline`` seconds. Raises MachineError."""
         until = time.monotonic() + deadline
@@ -45,18 +53,18 @@ class Child:
                 if pattern in line:
                     return line
             if not self.running:
-                raise MachineError(f"{self.name} ended early; its output:\n{self.output()[-2000:]}")
+                raise MachineError(self.failure("ended early"))
             time.sleep(0.05)
-        raise ProgramTimeout(f"{self.name} did not get ready within {deadline:.0f} seconds; see {self.log}.")
+        raise ProgramTimeout(self.failure(f"did not get ready within {deadline:.0f} seconds"))
 
     def await_end(self, deadline: float) -> None:
         """Wait until it has exited successfully. Raises MachineError or ProgramTimeout."""
         try:
             code = self._process.wait(deadline)
         except subprocess.TimeoutExpired:
-            raise ProgramTimeout(f"{self.name} did not end within {deadline:.0f} seconds; see {self.log}.") from None
+            raise ProgramTimeout(self.failure(f"did not end within {deadline:.0f} seconds")) from None
         if code:
-            raise MachineError(f"{self.name} failed; its output:\n{self.output()[-2000:]}")
+            raise MachineError(self.failure("failed"))
 
     def end(self, grace: float = GRACE) -> None:
         """Stop it; kill it if it has not exited after ``grace`` seconds."""
@@ -87,9 +95,28 @@ class Children:
         self._children.append(child)
         return child
 
-    def first_dead(self) -> Child | None:
-        """Return a child that has exited unexpectedly."""
-        return next((child for child in self._children if not child.running), None)
+    def run(
+        self,
+        name: str,
+        argv: Sequence[str],
+        environ: Mapping[str, str],
+        deadline: float,
+        stdin: Path = Path(os.devnull),
+    ) -> None:
+        """Run a program to its end, within ``deadline`` seconds. Raises MachineError or ProgramTimeout."""
+        child = self.start(name, argv, environ, stdin)
+        child.await_end(deadline)
+        self.forget(child)
+
+    def check(self) -> None:
+        """Raise MachineError if a child has exited unexpectedly."""
+        for child in self._children:
+            if not child.running:
+                raise MachineError(child.failure("has ended"))
+
+    def last_words(self) -> str:
+        """Return the end of the output of each child."""
+        return "".join(f"\n{child.failure('still runs')}" for child in self._children)
 
     def forget(self, child: Child) -> None:
         """Stop expecting a child to run."""
@@ -115,5 +142,8 @@ def nursery(logs: Path) -> Iterator[Children]:
 
 
 def show(argv: Sequence[str], environ: Mapping[str, str], deadline: float) -> int:
-    """Run a program in the foreground and return its exit code."""
-    return subprocess.run(list(argv), env=dict(environ), timeout=deadline, check=False).returncode
+    """Run a program in the foreground and return its exit code. Raises ProgramTimeout."""
+    try:
+        return subprocess.run(list(argv), env=dict(environ), timeout=deadline, check=False).returncode
+    except subprocess.TimeoutExpired:
+        raise ProgramTimeout(f"{shlex.join(argv)} did not end within {deadline:.0f} seconds.") from None

@@ -125,11 +125,15 @@ class Lab:
             self._serve()
             self.manager.run()
 
-    def add_containers(self) -> None:
-        """Create and start the real containers of a lab opened without them. Raises SettingsError, MachineError."""
+    def add_containers(self, *configuration: str) -> None:
+        """Create and start the real containers of a lab opened without them, with further lines for LXC.
+
+        Raises SettingsError, MachineError.
+        """
         image = demo_guest.prepared_image(self.cache, self.mirror)
         for vmid in self.real_vmids():
             self.power.container(vmid).create(image, self.cluster.guests[vmid].name)
+            self.power.container(vmid).configure(*configuration)
             self.start(vmid)
 
     def close(self) -> None:

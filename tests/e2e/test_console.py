@@ -10,8 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from playwright.sync_api import Page, expect
 
 from nanny_ops.control.scripts.signing import Signer
-from nanny_ops.lab.demo import demo_tour
-from nanny_ops.lab.demo.demo import EMAIL, Demo, running
+from nanny_ops.lab.demo.stage import EMAIL
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.protocol.signature import script_message
@@ -20,6 +19,7 @@ from tests.e2e.site import until
 from tests.fakes.model import resolution, serve_model
 from tests.integration.control.conftest import PASSWORD
 from tests.support.console import CHECKED, OpenConsole, check_page, crawl, sign_in, violations
+from tests.support.console_demo import Demo, running
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]
 #: Its installation waits for a file, so that a test can look at a patch while it runs.
@@ -52,8 +52,7 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
     with serve_model(resolution(actions=[{"action": "patch"}])) as model:
         settings = {"NANNY_LLM_PROVIDER": "openai", "NANNY_LLM_BASE_URL": model.url, "NANNY_LLM_MODEL": "scripted"}
         settings |= {"NANNY_RATE_LIMITS": "off", "NANNY_SURVEY_HOURS": "0", "NANNY_PLAYBOOK_DIR": str(playbooks)}
-        with running(tmp_path_factory.mktemp("demo"), 0, settings) as started:
-            assert "db1" in demo_tour.prepare(started.stage.http, started.lab)
+        with running(tmp_path_factory.mktemp("demo"), settings) as started:
             yield started
 
 

@@ -1,4 +1,7 @@
-"""``./run demo`` patches a container and rolls one back, takes the README's commands, and leaves nothing behind."""
+"""``./run demo`` tells its story, takes the README's commands and all that read, and leaves nothing behind.
+
+With NANNY_GOLDEN=write the files in tests/golden/cli are written instead of compared.
+"""
 
 import contextlib
 import os
@@ -11,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -19,35 +23,66 @@ from nanny_ops.cli.operator.support import credential
 from nanny_ops.lab.guests import lxc
 from tests.e2e.agent_process import processes_naming
 from tests.e2e.site import until
+from tests.support import cli_commands
+from tests.support.cli_reading import Printed, call
 from tests.support.tree import ROOT
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1200)]
 #: The whole environment, but nothing that would point the demo at another control plane.
 ENVIRON = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
-#: Simulated guests of other tests see this host's ports; the health check ignores those of the ephemeral range.
 DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "48700"]
+GOLDEN = ROOT / "tests/golden/cli"
+#: The everyday commands, by the name of their golden file.
+KEPT = {
+    "status": "status",
+    "report": "report",
+    "report-full": "report --full",
+    "updates": "updates",
+    "cve-list": "cve list",
+    "guest-list": "guest list",
+    "hold-list": "hold list",
+    "image-list": "image list",
+    "schedule-list": "schedule list",
+    "schedule-preview": "schedule preview demo",
+    "snapshot-list": "snapshot list --guest db1",
+    "patch-show": "patch show db1",
+    "release-upgrade-list": "release-upgrade list",
+    "release-upgrade-show": "release-upgrade show mail1",
+    "ask-updates": "ask 'Which guests have security updates?'",
+    "ask-rollback": "ask 'Why was db1 rolled back?'",
+    "patch-dry-run": "patch 101 --dry-run",
+}
+#: Two screens of 30 lines.
+MAX_LINES = 60
 
 
-@pytest.fixture(autouse=True)
-def _containers() -> None:
-    if missing := lxc.missing():
-        pytest.skip(" ".join(missing))
+@dataclass(frozen=True)
+class Demo:
+    """What the running demo has printed, and the variables of a user who has pasted its lines."""
+
+    shown: str
+    environ: dict[str, str]
+
+    def call(self, line: str) -> Printed:
+        return call(line, self.environ)
+
+    def output(self, line: str) -> str:
+        """Return what a command prints that must succeed."""
+        printed = self.call(line)
+        assert (printed.code, printed.flaws()) == (0, []), printed
+        return printed.stdout
 
 
-def run(argv: list[str], environ: dict[str, str]) -> str:
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=540, env=environ, check=False)
-    assert done.returncode == 0, f"{argv}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
-    return done.stdout
-
-
-def readme_commands() -> list[list[str]]:
+def readme_commands() -> list[str]:
     """Return the commands of ``nanny-ops`` in the README, the setup last, so that no report is due for mailing."""
     blocks = "".join(re.findall(r"(?s)```sh\n(.*?)```", (ROOT / "README.md").read_text()))
-    lines = sorted(re.findall(r"(?m)^(.*?)(nanny-ops .*)", blocks), key=lambda found: bool(found[0]))
-    return [shlex.split(line.replace("mail.example.com", "127.0.0.1:9"), comments=True) for _, line in lines]
+    lines = sorted(re.findall(r"(?m)^(.*?)nanny-ops (.*)", blocks), key=lambda found: bool(found[0]))
+    return [
+        shlex.join(shlex.split(line.replace("mail.example.com", "127.0.0.1:9"), comments=True)) for _, line in lines
+    ]
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def signed_in_elsewhere(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     """Yield the variables of a user with a login and settings of another control plane; nothing may touch these."""
     folder = tmp_path_factory.mktemp("user")
@@ -62,55 +97,129 @@ def signed_in_elsewhere(tmp_path_factory: pytest.TempPathFactory) -> Iterator[di
         assert login.read_bytes() == saved
 
 
-@pytest.fixture
-def home() -> Iterator[Path]:
-    """Return a folder that stands for /tmp: simulated guests run as nobody, who cannot enter ``tmp_path``."""
+@contextlib.contextmanager
+def left_empty() -> Iterator[str]:
+    """Yield a folder that stands for /tmp: simulated guests run as nobody, who cannot enter ``tmp_path``."""
     with tempfile.TemporaryDirectory(prefix="nanny-test-") as name:
         Path(name).chmod(0o711)
-        yield Path(name)
-
-
-@contextlib.contextmanager
-def demo_running(log: Path, home: Path, environ: dict[str, str]) -> Iterator[str]:
-    """Start the demo and yield what it has printed; afterwards it must end well and leave nothing behind."""
-    with log.open("w") as output:
-        demo = subprocess.Popen(DEMO, stdout=output, stderr=output, env=environ | {"TMPDIR": str(home)})
-    try:
-        until(lambda: "  password  " in log.read_text() or demo.poll() is not None, "the demo is up", 380)
-        assert demo.poll() is None, log.read_text()[-3000:]
-        yield log.read_text()
-    finally:
-        demo.send_signal(signal.SIGTERM)
-        code = demo.wait(100)
-    assert code == 0
-    assert list(home.iterdir()) == []
+        yield name
+        assert list(Path(name).iterdir()) == []
     # The fork server notices within a second that its folder is gone.
-    until(lambda: not processes_naming(str(home)), "nothing of it runs", 20)
+    until(lambda: not processes_naming(name), "nothing of it runs", 20)
 
 
-def assert_one_patched_and_one_rolled_back(shown: str) -> None:
-    assert "real containers 101" in shown
-    assert "nanny-demo-tls" in shown
-    assert shown.count(": restarted demo-server") == 2
-    assert len(re.findall(r"CVE-2099-0001 +\S+ +demo-server +fixed .* patch-", shown)) == 2
-    assert "No feed describes" not in shown  # the guests' sources offer all their packages
-    assert "No snapshot, no rollback" not in shown
-    report = shown.partition("$ nanny-ops report shop-update")[2].partition("====")[0]
-    assert [words for words in ("1 rolled back", "web1", "db1") if words not in report] == []
-    assert "the setting legacy_cart has been removed" in " ".join(report.split())
-    assert "Suspect: demo-shop 2.0-1 (likely" in report
+@pytest.fixture(scope="module")
+def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str, str]) -> Iterator[Demo]:
+    """The demo that stays up; afterwards it must end well."""
+    if missing := lxc.missing():
+        pytest.skip(" ".join(missing))
+    log = tmp_path_factory.mktemp("demo") / "log"
+    with left_empty() as home, log.open("w") as output:
+        process = subprocess.Popen(DEMO, stdout=output, stderr=output, env=signed_in_elsewhere | {"TMPDIR": home})
+        try:
+            until(lambda: "exec 102 -- bash" in log.read_text() or process.poll() is not None, "the demo is up", 900)
+            shown = log.read_text()
+            assert process.poll() is None, shown
+            exported = dict(re.findall(r"(NANNY_\w+)=(\S*)", shown))
+            yield Demo(shown, signed_in_elsewhere | exported)
+        finally:
+            process.send_signal(signal.SIGTERM)
+            code = process.wait(100)
+        assert code == 0
 
 
-def test_the_readme_works_in_the_demo_twice_in_a_row_while_the_user_is_signed_in_elsewhere(
-    tmp_path: Path, home: Path, signed_in_elsewhere: dict[str, str]
+@pytest.fixture(scope="module")
+def morning(demo: Demo) -> dict[str, Printed]:
+    """What the everyday commands print before anything is changed."""
+    return {name: demo.call(line) for name, line in KEPT.items()}
+
+
+@pytest.fixture(scope="module")
+def readme(demo: Demo, morning: dict[str, Printed]) -> dict[str, str]:
+    """What the commands of the README print."""
+    del morning  # it only has to come first
+    return {line: demo.output(line) for line in readme_commands()}
+
+
+def assert_the_story(shown: str) -> None:
+    lines, words = shown.splitlines(), " ".join(shown.split())
+    assert [line.split()[0] for line in lines[1:4]] == ["address", "login", "password"]
+    assert len(lines) <= MAX_LINES, shown
+    assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
+    for told in ("SIMULATED", "1 rolled back", "4 patched", "demo-shop no longer runs"):
+        assert told in words, shown
+    assert re.search(r"demo-shop +2\.0-1", shown.partition("$ nanny-ops hold list")[2]), shown
+
+
+def test_the_demo_tells_its_story_in_two_screens_with_the_login_first(demo: Demo) -> None:
+    assert_the_story(demo.shown)
+    assert "web1, db1 and mail1 are real" in demo.shown
+    assert "the setting legacy_cart has been removed" in " ".join(demo.shown.split())
+
+
+@pytest.mark.parametrize("name", KEPT)
+def test_an_everyday_command_prints_what_is_kept(morning: dict[str, Printed], name: str) -> None:
+    golden, printed = GOLDEN / f"{name}.txt", morning[name]
+    assert (printed.code, printed.flaws()) == (0, []), printed
+    if os.environ.get("NANNY_GOLDEN") == "write":
+        golden.write_text(printed.kept())
+    assert printed.kept() == golden.read_text()
+
+
+def test_the_night_has_closed_a_cve_by_restarting_its_service(demo: Demo) -> None:
+    (order,) = re.findall(r"CVE-2099-0001 +mail1 +demo-server +fixed .* (patch-\w+)", demo.output("cve report"))
+    assert re.search(r"(?i)restarted:? +demo-server", demo.output(f"patch show {order}"))
+
+
+def test_the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo: Demo) -> None:
+    ask = r"exec 3<>/dev/tcp/127.0.0.1/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; cat <&3"
+    argv = shlex.split(demo.shown.splitlines()[-1])
+    assert "200 OK" in subprocess.run(argv, input=ask, capture_output=True, text=True, timeout=60, check=True).stdout
+
+
+def test_each_command_of_the_readme_has_something_to_show(readme: dict[str, str]) -> None:
+    assert {"status", "patch", "notification", "schedule"} <= {line.split()[0] for line in readme}
+    assert [line for line, shown in readme.items() if not shown or "nothing to update" in shown] == []
+    assert "/srv/data" in next(shown for line, shown in readme.items() if line.startswith("investigate"))
+
+
+@pytest.mark.usefixtures("morning")
+def test_the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) -> None:
+    demo.output("image enable")
+    assert "the pull failed" in demo.output("patch cache1 --images --yes")
+    assert "Debian 13" in demo.output("release-upgrade run mail1 --override dovecot --yes")
+    rehearsed = demo.call("patch db1 --rehearse --yes")
+    assert (rehearsed.code, rehearsed.flaws()) == (14, [])
+    assert "rehearsal" in rehearsed.stdout
+    assert "legacy_cart" in rehearsed.stdout
+
+
+@pytest.mark.usefixtures("readme")
+def test_each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo: Demo) -> None:
+    demo.output("reboot web1 --yes")
+    demo.output("patch 101 --dry-run")  # the newest order has succeeded, and has an output
+    add = "user add --email viewer@example.com --role viewer --team default --password-stdin"
+    assert call(add, demo.environ, stdin="correct horse battery staple\n").code == 0
+    failed = {}
+    for line, is_known in cli_commands.reading_lines(demo.output):
+        for on_terminal in (False, True):
+            printed = call(line, demo.environ, on_terminal=on_terminal)
+            is_silent = not (printed.stdout or printed.stderr)
+            if printed.flaws() or is_silent or (printed.code == 0) != is_known:
+                failed[line] = (printed.code, printed.flaws(), printed.stderr[-300:])
+    assert failed == {}
+
+
+def test_without_lxc_the_demo_tells_the_same_story_once_on_simulated_guests(
+    signed_in_elsewhere: dict[str, str],
 ) -> None:
-    commands = readme_commands()
-    assert {"status", "patch", "notification", "schedule"} <= {argv[1] for argv in commands}
-    assert_one_patched_and_one_rolled_back(run([*DEMO, "--once"], signed_in_elsewhere | {"TMPDIR": str(home)}))
-    assert list(home.iterdir()) == []
-    with demo_running(tmp_path / "log", home, signed_in_elsewhere) as shown:
-        assert_one_patched_and_one_rolled_back(shown)
-        exports = "".join(re.findall(r"(?m)^  export .*\n", shown))
-        for argv in [argv for argv in commands if "add" not in argv] + commands:  # a name is added once
-            assert run(["sh", "-c", exports + shlex.join(argv)], signed_in_elsewhere)
-        assert "forbidden" not in run(["sh", "-c", f"{exports}nanny-ops guest list"], signed_in_elsewhere)
+    with left_empty() as home, tempfile.TemporaryDirectory(prefix="nanny-test-") as programs:
+        Path(programs).chmod(0o755)
+        for program in Path("/usr/bin").iterdir():
+            if not program.name.startswith("lxc-"):
+                Path(programs, program.name).symlink_to(program)
+        environ = signed_in_elsewhere | {"TMPDIR": home, "PATH": programs}
+        done = subprocess.run([*DEMO, "--once"], capture_output=True, text=True, timeout=900, env=environ, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert_the_story(done.stdout)
+    assert "All guests are SIMULATED" in done.stdout

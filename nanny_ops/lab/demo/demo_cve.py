@@ -1,15 +1,11 @@
-"""The demo's way from a CVE to proof, on its real containers. The package, the CVEs and the feeds are made up."""
+"""The demo's made-up CVEs: their feeds, and a service that has one until it is patched and restarted."""
 
 import json
-from collections.abc import Callable
 from dataclasses import replace
-from operator import itemgetter
 
-import httpx
-
-from nanny_ops.errors import MachineError
-from nanny_ops.lab.demo import demo_tour
-from nanny_ops.lab.images.apt_repository import MOUNTED_AT
+from nanny_ops.lab.demo import demo_guests
+from nanny_ops.lab.demo.stage import Stage
+from nanny_ops.lab.guests.simulated import Package
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.lab.lab import Lab
 
@@ -28,37 +24,28 @@ POSTINST = (
 FILES = {"usr/bin/demo-server": "", "etc/init.d/demo-server": INIT_SCRIPT}
 EXPOSED = Deb("demo-server", "1.0-1", FILES, scripts={"postinst": POSTINST})
 FIXED = replace(EXPOSED, version="1.0-1+deb12u1", security=True)
-COMMANDS = (
-    "cve list",
-    f"rollout start --cve {CVE} --careful --watch",
-)
 
 
-def show(http: httpx.Client, lab: Lab, command: Callable[[str], None]) -> None:
-    """Expose the real containers, close the CVE and report it; ``command`` runs nanny-ops. Raises MachineError."""
-    for vmid in lab.real_vmids():
-        _start_server(lab, vmid)
-    demo_tour.run_batch(http, {"mode": "dry-run"}, {"vmids": lab.real_vmids()})
-    feeds = _feeds()
-    for name, content in feeds.items():
-        _import(http, name, content)
-    for line in COMMANDS:
-        command(line)
-    _import(http, "kev", feeds["kev"])  # returns after a matching, which would otherwise follow within a minute
-    records = http.get("/api/cve-report", params={"cve": CVE}).raise_for_status().json()["records"]
-    for record in filter(itemgetter("order_id"), records):
-        order = http.get(f"/api/patches/{record['order_id']}").raise_for_status().json()
-        print(f"     {record['name']}: restarted {', '.join(order['report']['restarted']) or 'nothing'}", flush=True)
-    command("cve report")
-    if [record["status"] for record in records] != ["fixed"] * len(lab.real_vmids()):
-        raise MachineError(f"{CVE} was not closed in each real container: {records}")
+def expose(lab: Lab, vmid: int) -> None:
+    """Give a container the vulnerable service, and offer its fix. Raises MachineError."""
+    if lab.cluster.guests[vmid].real:
+        demo_guests.install(lab, vmid, EXPOSED, FIXED)
+        demo_guests.run_in(lab, vmid, "/etc/init.d/demo-server start")
+        demo_guests.run_at_boot(lab, vmid, "/etc/init.d/demo-server start")
+    else:
+        guest = lab.power.simulated(vmid)
+        guest.write_packages([*guest.packages(), Package(EXPOSED.name, EXPOSED.version, FIXED.version, security=True)])
 
 
-def _start_server(lab: Lab, vmid: int) -> None:
-    lab.repository(vmid).add(EXPOSED, FIXED)
-    script = f"dpkg --install {MOUNTED_AT}/pool/main/{EXPOSED.filename} && /etc/init.d/demo-server start"
-    demo_tour.run_in(lab, vmid, script)
-    demo_tour.run_at_boot(lab, vmid, "/etc/init.d/demo-server start")
+def import_feeds(stage: Stage) -> None:
+    """Import the feeds of CVEs and of the ends of support."""
+    for name in _feeds():
+        _import(stage, name)
+
+
+def match(stage: Stage) -> None:
+    """Match the guests' packages now and not within a minute; an import returns after a matching."""
+    _import(stage, "kev")
 
 
 def _feeds() -> dict[str, str]:
@@ -70,7 +57,9 @@ def _feeds() -> dict[str, str]:
         FIXED.name: {CVE: vuln(FIXED.version, "high")},
         "nanny-demo-tls": {OTHER: vuln("3.0.1-1+deb12u1", "medium")},
     }
-    ends = [{"name": "devuan", "releases": [{"name": "made-up", "eolFrom": "2099-01-01"}]}]
+    # The demo's systems stay supported on whichever day it is run.
+    systems = (("debian", "12"), ("proxmox-ve", "8"))
+    ends = [{"name": name, "releases": [{"name": release, "eolFrom": "2099-01-01"}]} for name, release in systems]
     return {
         "debian": json.dumps(tracker),
         "kev": json.dumps({"vulnerabilities": [{"cveID": CVE}]}),
@@ -79,5 +68,5 @@ def _feeds() -> dict[str, str]:
     }
 
 
-def _import(http: httpx.Client, name: str, content: str) -> None:
-    http.put(f"/api/advisory-feeds/{name}", params={"source": SOURCE}, content=content).raise_for_status()
+def _import(stage: Stage, name: str) -> None:
+    stage.http.put(f"/api/advisory-feeds/{name}", params={"source": SOURCE}, content=_feeds()[name]).raise_for_status()

@@ -2,7 +2,8 @@
 
 It runs the shipped apt script against simulated apt and dpkg. It proves nothing about a real container: programs run on
 this host (as nobody, if the lab is root's), without namespaces, and absolute paths in their arguments are rewritten
-into the directory. Absolute paths inside a script are not.
+into the directory. Absolute paths inside a script are not. It sees this host's processes and ports, unless
+:meth:`SimulatedGuest.simulate_proc` gives it its own.
 """
 
 import errno
@@ -11,6 +12,8 @@ import os
 import re
 import shutil
 import time
+import uuid
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn
@@ -28,6 +31,15 @@ TOOLS = (
     "tty which whoami xargs"
 )
 _ABSOLUTE = re.compile(rf"(?<![\w./-])/({'|'.join(OWN)})(?=[/\s;:,\"')&|<>]|$)")
+_PROC = re.compile(r"(?<![\w./-])/proc(?=[/\s\"]|$)")
+#: The shipped scripts read a system's files below NANNY_ROOT, which must outlast an emptied environment.
+_ENV = """#!/bin/sh
+if [ "$1" = -i ]; then
+  shift
+  set -- -i "NANNY_ROOT=$NANNY_ROOT" "$@"
+fi
+exec /usr/bin/env "$@"
+"""
 OS_RELEASE = """PRETTY_NAME="Debian GNU/Linux 12 (bookworm) [simulated guest]"
 NAME="Debian GNU/Linux"
 VERSION_ID="12"
@@ -75,6 +87,32 @@ class SimulatedGuest:
         self.write_packages(packages)
         self._fill_bin(stand_ins)
         self._give_to_nobody()
+
+    def simulate_proc(self, processes: Mapping[int, str]) -> None:
+        """Give it a ``/proc`` with these programs by process ID, and without sockets.
+
+        The shipped scripts then read its files alone, and a health check asks no server of this host.
+        """
+        files = {"proc/net/tcp": "", "proc/sys/kernel/random/boot_id": f"{uuid.uuid4()}\n"}
+        files["run/systemd/container"] = "simulated\n"  # so that this host's kernel is not reported as its own
+        for pid, program in {1: "init", **processes}.items():
+            files[f"proc/{pid}/stat"] = f"{pid} ({program}) S{' 0' * 49}\n"
+            files[f"proc/{pid}/comm"] = f"{program}\n"
+            files[f"proc/{pid}/cgroup"] = "0::/\n"
+            files[f"proc/{pid}/maps"] = ""
+        for name, text in files.items():
+            path = self.rootfs / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text)
+        self.add_program("env", _ENV)
+        self._give_to_nobody()
+
+    def add_program(self, name: str, script: str) -> None:
+        """Give it a program, in place of a tool of this host with that name."""
+        path = self.directory / "bin" / name
+        path.unlink(missing_ok=True)
+        path.write_text(script)
+        path.chmod(0o755)
 
     def write_packages(self, packages: list[Package]) -> None:
         """Replace the table of packages."""
@@ -166,6 +204,8 @@ class SimulatedGuest:
             "TMPDIR": str(self.rootfs / "tmp"),
         }
         marks = {"SIMULATED_GUEST": str(self.vmid), "SIMULATED_ROOT": str(self.rootfs)}
+        if self._has_proc:
+            marks["NANNY_ROOT"] = str(self.rootfs)
         if not argv[0]:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
         rewritten = [self.rewrite(argument) for argument in argv]
@@ -181,7 +221,12 @@ class SimulatedGuest:
         """Return an argument with the absolute paths of the guest's own directories made to point there."""
         if argument.startswith("PATH=") and "\n" not in argument:  # a setting, and no program that begins with one
             return f"PATH={self.directory / 'bin'}"
-        return _ABSOLUTE.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
+        argument = _ABSOLUTE.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
+        return _PROC.sub(f"{self.rootfs}/proc", argument) if self._has_proc else argument
+
+    @property
+    def _has_proc(self) -> bool:
+        return (self.rootfs / "proc").is_dir()
 
     def _since(self) -> float | None:
         state = self.directory / "state.json"

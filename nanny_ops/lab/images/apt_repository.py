@@ -3,8 +3,8 @@
 import gzip
 import hashlib
 import shutil
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from nanny_ops.errors import MachineError
@@ -42,6 +42,8 @@ class AptRepository:
     """A repository in a directory; call :meth:`publish` after packages were added or removed."""
 
     directory: Path
+    #: In the form of :data:`SUITES`.
+    suites: Mapping[str, tuple[str, str, str]] = field(default_factory=lambda: SUITES)
 
     def add(self, *debs: Deb) -> None:
         """Build packages into the repository and publish it. Raises MachineError, ProgramMissing."""
@@ -57,7 +59,7 @@ class AptRepository:
 
     def publish(self) -> None:
         """Write the indices again. Raises MachineError."""
-        for suite, (label, codename, pool) in SUITES.items():
+        for suite, (label, codename, pool) in self.suites.items():
             packages = "".join(self._stanza(path) for path in sorted((self.directory / "pool" / pool).glob("*.deb")))
             self._write_suite(suite, label, codename, packages.encode())
         for path in (self.directory, *self.directory.rglob("*")):

@@ -17,7 +17,7 @@ def test_a_child_is_awaited_and_ended(tmp_path: Path) -> None:
     with nursery(tmp_path) as children:
         child = children.start("one", [*PYTHON, "import time; print('it is ready'); time.sleep(60)"], os.environ)
         assert child.await_line("ready", 60) == "it is ready"
-        assert children.first_dead() is None
+        children.check()
     assert not child.running
 
 
@@ -37,13 +37,19 @@ def test_failures_name_the_program_and_what_it_said(tmp_path: Path) -> None:
             failing.await_end(60)
         with pytest.raises(MachineError, match="bad ended early"):
             failing.await_line("never", 60)
-        assert children.first_dead() is failing
+        with pytest.raises(MachineError, match=r"bad has ended.*\nno such thing"):
+            children.check()
         children.forget(failing)
-        slow = children.start("slow", [*PYTHON, "import time; time.sleep(60)"], os.environ)
-        with pytest.raises(ProgramTimeout):
+        slow = children.start("slow", [*PYTHON, "import time; print('still loading'); time.sleep(60)"], os.environ)
+        slow.await_line("loading", 60)
+        # The log itself is gone by the time that somebody reads the error.
+        with pytest.raises(ProgramTimeout, match=r"slow did not get ready.*\nstill loading$"):
             slow.await_line("never", 0.2)
-        with pytest.raises(ProgramTimeout):
+        with pytest.raises(ProgramTimeout, match=r"slow did not end.*\nstill loading$"):
             slow.await_end(0.2)
+        assert children.last_words().endswith("slow still runs. The end of its output:\nstill loading")
+    with pytest.raises(ProgramTimeout, match="did not end"):
+        show([*PYTHON, "import time; time.sleep(60)"], os.environ, 0.2)
 
 
 def test_input_comes_from_a_file(tmp_path: Path) -> None:

@@ -1,0 +1,68 @@
+"""The demo's story, one run of a schedule: db1 is rolled back, its suspect is held, and the rest is patched."""
+
+from nanny_ops.errors import MachineError
+from nanny_ops.lab.demo import demo_compose, demo_cve, demo_guests, demo_shop
+from nanny_ops.lab.demo.demo_guests import DB, MAIL, WEB
+from nanny_ops.lab.demo.stage import Stage
+from nanny_ops.lab.lab import Lab
+from nanny_ops.protocol.text import clock
+
+SCHEDULE = "demo"
+MONDAY, SUNDAY = 0, 6
+
+
+def prepare(stage: Stage, lab: Lab, registry: str) -> None:
+    """Give the guests their services and updates, and check them for updates. Raises MachineError."""
+    demo_guests.separate_from_host(lab)
+    demo_shop.install(lab)
+    demo_cve.expose(lab, MAIL)
+    demo_compose.install(lab, registry)
+    demo_compose.enable_checks(stage)
+    stage.check_for_updates({"kinds": ["lxc", "qemu"]})
+    demo_cve.match(stage)
+
+
+def play(stage: Stage, lab: Lab) -> None:
+    """Add the schedule, run it, and show what came of it. Raises MachineError if that is not the story."""
+    print("\nA schedule patches all guests but web1, which is left for you. It runs now, for about two minutes.")
+    stage.run(f"schedule add {SCHEDULE} {_quiet_day()} 02:00 --exclude-vmid {WEB} --recheck 0")
+    stage.run(f"schedule run {SCHEDULE}")
+    stage.wait("the schedule's run", lambda: _has_ended(stage))
+    demo_cve.match(stage)
+    _mute_exclusion(stage)
+    stage.show("report")
+    stage.show("hold list")
+    _check(stage, lab)
+
+
+def _quiet_day() -> str:
+    """Return a day on which no run begins by itself soon; Saturday stays free for the README's schedule."""
+    return "fri" if clock.now().weekday() in (SUNDAY, MONDAY) else "mon"
+
+
+def _has_ended(stage: Stage) -> bool:
+    return any(rollout["finished_at"] or rollout["state"] == "halted" for rollout in stage.items("/api/rollouts"))
+
+
+def _mute_exclusion(stage: Stage) -> None:
+    """Mute the finding that web1 is in no schedule, as an admin who means that would."""
+
+    def unscheduled() -> list[str]:
+        return [finding["id"] for finding in stage.items("/api/findings") if finding["kind"] == "no_schedule"]
+
+    # Findings are renewed once a minute; those from before the schedule name all guests.
+    stage.wait("the findings", lambda: len(unscheduled()) == 1)
+    muted = {"reason": "The demo leaves it for you to patch."}
+    stage.http.put(f"/api/findings/{unscheduled()[0]}/mute", json=muted).raise_for_status()
+
+
+def _check(stage: Stage, lab: Lab) -> None:
+    rollout_id = stage.items(f"/api/schedules/{SCHEDULE}/runs")[-1]["rollout_id"]
+    targets = stage.items(f"/api/rollouts/{rollout_id}/targets")
+    outcomes = {target["name"]: target["outcome"] for target in targets}
+    for guest in lab.cluster.list_guests():
+        if guest.vmid == WEB:
+            continue
+        expected = "rolled_back" if guest.vmid == DB else "ok"
+        if (outcome := outcomes.get(guest.name)) != expected:
+            raise MachineError(f"The patch of {guest.name} should have ended as {expected}, not as {outcome}.")
