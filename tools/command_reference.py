@@ -21,7 +21,7 @@ FILE = ROOT / "docs" / "reference" / "commands.md"
 HEAD = """# Commands and options
 
 Written by `./run docs` from the programs; `--help` behind any command shows the same. See also
-[signing in and output formats](command-line.md), and [exit codes](command-line.md#nanny-ops).
+[signing in and output formats](cli.md), and [exit codes](cli.md#nanny-ops).
 
 `--json`, `--wide` and `--limit` work in every list and are left out of these tables.
 """

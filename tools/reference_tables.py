@@ -66,7 +66,7 @@ def _tools() -> str:
 #: The tables of each page, by the name in their comments.
 TABLES: dict[str, dict[str, Callable[[], str]]] = {
     "assistant.md": {"tools": _tools},
-    "command-line.md": {"exit codes": _exit_codes},
+    "cli.md": {"exit codes": _exit_codes},
     "events.md": {"events": _events},
     "health-check.md": {"services": health_table.services, "containers": health_table.containers},
     "releases.md": {"readiness": _readiness},

@@ -1,4 +1,4 @@
-"""The reference of commands is what the programs take, and each exit code is in docs/reference/command-line.md."""
+"""The reference of commands is what the programs take, and each exit code is in docs/reference/cli.md."""
 
 import re
 
@@ -9,7 +9,7 @@ from nanny_ops.cli.terminal import exit_code as exit_codes
 from tests.support.tree import ROOT
 from tools import command_reference
 
-PAGE = (ROOT / "docs/reference/command-line.md").read_text()
+PAGE = (ROOT / "docs/reference/cli.md").read_text()
 
 
 def test_the_reference_of_commands_is_up_to_date() -> None:

@@ -1,4 +1,4 @@
-"""The exit codes of ``nanny-ops`` and ``nanny-agent``; docs/reference/command-line.md explains them.
+"""The exit codes of ``nanny-ops`` and ``nanny-agent``; docs/reference/cli.md explains them.
 
 A code that scripts may know keeps its meaning, so 4 is not the same for both programs, and a control plane that cannot
 be reached is 5 for the agent alone.

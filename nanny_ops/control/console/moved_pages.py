@@ -5,7 +5,7 @@ MOVED = {
     "agents": "install#add-a-node",
     "ansible-reference": "reference/ansible",
     "chat": "investigations#ask-about-the-fleet",
-    "cli": "reference/command-line",
+    "cli": "reference/cli",
     "console": "fleet#in-the-console",
     "cost": "reference/assistant#costs",
     "cve-report": "cves#prove-that-they-are-fixed",
@@ -27,5 +27,5 @@ MOVED = {
     "several-planes": "install#several-control-planes",
     "signatures": "permissions#sign-your-own-scripts",
     "tested": "limits",
-    "timers": "reference/command-line#patch-from-a-timer",
+    "timers": "reference/cli#patch-from-a-timer",
 }

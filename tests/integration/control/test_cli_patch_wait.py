@@ -23,7 +23,7 @@ from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver, eventually
 from tests.support.tree import ROOT
 
-PAGE = (ROOT / "docs/reference/command-line.md").read_text()
+PAGE = (ROOT / "docs/reference/cli.md").read_text()
 Enrol = Callable[..., Agent]
 
 
