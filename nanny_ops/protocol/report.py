@@ -122,7 +122,7 @@ def last_night(summaries: Sequence[ReportSummary]) -> ReportSummary | None:
 
 def shorten(sections: Sequence[ReportSection]) -> list[ReportSection]:
     """Return sections that stay readable for any fleet: equal items of a long one are merged, the rest only named."""
-    return [replace(section, items=_shorten(section.brief or section.items), brief=[]) for section in sections]
+    return [replace(section, items=shorten_items(section.brief or section.items), brief=[]) for section in sections]
 
 
 def as_text(sections: Sequence[ReportSection], address: str, width: int = WIDTH) -> str:
@@ -147,7 +147,8 @@ def guests_and_hosts(total: int, hosts: int) -> str:
     return " and ".join(counted(number, noun) for number, noun in ((total - hosts, "guest"), (hosts, "host")) if number)
 
 
-def _shorten(items: list[ReportItem]) -> list[ReportItem]:
+def shorten_items(items: list[ReportItem]) -> list[ReportItem]:
+    """Return at most a dozen items of single targets as they are, and the others merged by status and suspect."""
     if len(items) <= MAX_ITEMS:
         return items
     groups: dict[tuple[str, ...], list[ReportItem]] = {}

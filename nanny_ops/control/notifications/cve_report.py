@@ -16,7 +16,7 @@ from nanny_ops.control.reports import cve_file, cve_report, period
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.cve_report import STATUS_WORDS, CveRecord, CveReport
 from nanny_ops.protocol.notification import Severity
-from nanny_ops.protocol.report import ReportItem, ReportSection
+from nanny_ops.protocol.report import ReportItem, ReportSection, shorten
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.text.plural import first_of
 
@@ -62,7 +62,7 @@ def compose(tx: Tx, due: Due, settings: Settings, now: datetime) -> Message:
         SEVERITIES[cve_file.tone_of(summary)],
         f"CVE report, {days}",
         summary.verdict,
-        [ReportSection(heading=heading, items=items) for heading, items in sections.items() if items],
+        shorten([ReportSection(heading=heading, items=items) for heading, items in sections.items() if items]),
         own_address.for_links(settings),
         path,
     )

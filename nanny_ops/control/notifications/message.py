@@ -15,7 +15,7 @@ from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.reports import wording
 from nanny_ops.protocol.notification import Notification, Severity
-from nanny_ops.protocol.report import TONE_OF, ReportSection, as_text, shorten
+from nanny_ops.protocol.report import TONE_OF, ReportSection, as_text
 from nanny_ops.protocol.text.clock import stamp
 
 #: Items that the short form names, and the characters of each; Pushover takes 1,024 in all.
@@ -60,15 +60,14 @@ def of_sections(
 ) -> Message:
     """Return a report of any kind, which is sent by itself and as HTML; ``path`` is its page in the console.
 
-    The short form has the troubles of all sections, and the last item if that has no lines.
+    The sections are shortened already. The short form has their troubles, and the last item if that has no lines.
     """
-    brief = shorten(sections)
     values = {"title": title, "lead": lead, "tone": TONE_OF[severity], "address": address, "path": path}
     return replace(
         _message(kind, at, severity, title, []),
         url=address + path,
-        body=f"{lead}\n\n{as_text(brief, address, UNWRAPPED)}".strip(),
-        html=_template().render(sections=brief, **values),
+        body=f"{lead}\n\n{as_text(sections, address, UNWRAPPED)}".strip(),
+        html=_template().render(sections=sections, **values),
         short="\n".join([lead, *_short_lines(sections)]),
     )
 

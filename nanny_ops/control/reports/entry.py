@@ -21,8 +21,6 @@ from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.verdict import DOWN, PASSED
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
-#: In place of a remedy for a rollback, if the next run goes on by itself.
-RESTORED = "It runs as before. Its page has the saved log, and what you can do now."
 #: The status of an item for a warning, where the words of its code do not fit one target.
 _DUTIES = {
     "no_protection": "patched unprotected",
@@ -115,18 +113,20 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     snapshot = restored(patch_store.report_of(tx, item.order_id) or {}).snapshot_name()
     first, advice = verdict.headlines(), verdict.remedy(item.target, item.order_id, snapshot)
     further = verdict.further()
-    if is_undone:  # the order has the other updates, and the next step their number
-        further += [f"Undone: {line}" for line in package_lines(item.security, (), ())]
+    # The order has the other updates, and the next step their number.
+    undone = [f"Undone: {line}" for line in package_lines(item.security, (), ())] if is_undone else []
     if patch is not None and patch.kind == "patch":
         first = next_steps.headlines(tx, patch, verdict)
         if is_undone and verdict.level not in DOWN:
             first = first[1:]  # its status says that it was rolled back
-            advice = RESTORED if next_steps.goes_on(tx, patch) else advice
+            if next_steps.goes_on(tx, patch):  # there is nothing to do
+                lacks = f", and still lacks {counted(len(item.security), 'security fix')}" if undone else ""
+                advice, undone = f"It runs as before{lacks}.", []
     if item.order_id in proposed:
         advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
     status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
     return replace(
-        item_of(item, *first, *further),
+        item_of(item, *first, *further, *undone),
         status=item.result if status == "failed" else status,
         advice=advice,
         headlines=len(first) if verdict.breakage else 0,

@@ -38,7 +38,6 @@ from nanny_ops.protocol.report import (
     ReportTarget,
     WorkReport,
     guests_and_hosts,
-    shorten,
 )
 from nanny_ops.protocol.text.clock import parse_stamp, stamp
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -118,7 +117,7 @@ def build(
         severity=severity,
         lead=wording.line(_lead(subject, children, attention, zone, has_findings=bool(parts.findings))),
         sections=[_section(section, zone) for section in _in_full(parts) if section.items],
-        summary=shorten([_section(section, zone) for section in summary if section.items]),
+        summary=[_section(section, zone) for section in summary if section.items],
         targets=targets,
         verdict_counts=verdicts.count(map(verdict_of, targets)),
     )

@@ -13,11 +13,11 @@ from nanny_ops.control.reports.held_back import Spared
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import item_of, names_of, verdict_of
 from nanny_ops.protocol.finding import Finding, headline
-from nanny_ops.protocol.report import ReportItem
+from nanny_ops.protocol.report import MAX_ITEMS, ReportItem, shorten_items
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import LEVELS
 
-#: Packages and findings that a line names.
+#: Packages and findings that a line names, and reasons for one result that get lines of their own.
 NAMED = 3
 #: What a target's item of pending updates comes to, by its status.
 _PENDING = {
@@ -76,14 +76,17 @@ def checked(entries: Sequence[Entry]) -> list[ReportItem]:
 def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
     """Yield a line for the targets that had nothing to install, and one for each reason why others were not patched."""
     groups: dict[tuple[str, str], list[Entry]] = {}
-    for entry in filter(_is_plain, entries):
+    plain = list(filter(_is_plain, entries))
+    reasons = Counter(result for result, _ in {(entry.target.result, entry.target.reason) for entry in plain})
+    for entry in plain:
         target = entry.target
         if entry.left_out:
             groups.setdefault((_LEFT_OUT[entry.left_out], ""), []).append(entry)
         elif target.result == Result.UNCHANGED:
             groups.setdefault(("Nothing to install", ""), []).append(entry)
         elif target.result not in {*patched.CHANGED, Result.CHECKED}:
-            groups.setdefault((target.result.capitalize(), target.reason), []).append(entry)
+            reason = target.reason if reasons[target.result] <= NAMED else "The full report has the reasons."
+            groups.setdefault((target.result.capitalize(), reason), []).append(entry)
     for (label, reason), group in groups.items():
         words = Counter(filter(None, map(_pending, group)))
         if label != "Nothing to install":  # other updates are pending as a matter of course
@@ -145,6 +148,8 @@ def _held(entry: Entry, item: ReportItem) -> ReportItem:
     """Return the item of a target on which versions are held back, with what this run has done to it."""
     target = entry.target
     status = item.status if target.result == Result.UNCHANGED else f"{target.result}, {item.status}"
+    if entry.pending and entry.pending.status != "updates":  # what is held back is pending as a matter of course
+        status += f", {_pending(entry)}"
     return replace(item, status=status, lines=[*item.lines, *patched.remarks([target])])
 
 
@@ -153,7 +158,7 @@ def _merged(pairs: Sequence[tuple[Entry, ReportItem]]) -> list[ReportItem]:
     groups: dict[tuple[str, ...], list[tuple[Entry, ReportItem]]] = {}
     for entry, item in pairs:
         groups.setdefault((item.status, *item.lines), []).append((entry, item))
-    merged = []
+    merged, singles = [], []
     for group in groups.values():
         first = group[0][1]
         if group[1:]:
@@ -161,8 +166,13 @@ def _merged(pairs: Sequence[tuple[Entry, ReportItem]]) -> list[ReportItem]:
             advice = first.advice if is_shared else "The page of each order says what to do."
             path = first.path if all(item.path == first.path for _, item in group) else "/console/orders"
             first = replace(first, name=_names([entry for entry, _ in group]), place="", advice=advice, path=path)
+        else:
+            singles.append(first)
         merged.append(first)
-    return merged
+    if len(singles) <= MAX_ITEMS:
+        return merged
+    shared = [item for item in merged if item not in singles]
+    return sorted([*shorten_items(singles), *shared], key=lambda item: item.tone != "bad")
 
 
 def _is_plain(entry: Entry) -> bool:

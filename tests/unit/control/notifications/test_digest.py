@@ -12,7 +12,7 @@ from nanny_ops.control.notifications import digest, message, outbox
 from nanny_ops.control.orders import parent
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.protocol.patch_report import PatchReport, Protection
-from nanny_ops.protocol.report import ReportItem, ReportSection
+from nanny_ops.protocol.report import ReportItem, ReportSection, shorten
 from nanny_ops.protocol.text.clock import parse_stamp
 from tests.fakes import simulated_fleet
 from tests.unit.control.notifications.conftest import Site
@@ -199,13 +199,13 @@ def test_500_guests_fit_a_mail_and_a_phone_and_their_text_stays_text() -> None:
         lines = [[f"<b>{number % 50}</b> " + "package, " * 50] * 3 for number in range(250)]
         return [ReportItem(name=f"<i>{n}", status=status, tone="bad", lines=text) for n, text in enumerate(lines)]
 
-    sections = [ReportSection(heading=status, items=items(status)) for status in ("failed", "patched")]
+    sections = shorten([ReportSection(heading=status, items=items(status)) for status in ("failed", "patched")])
     made = message.of_sections("digest", "", "failure", "<u>", "lead", sections, "https://ops.test", "/console/reports")
     assert len(made.html) < 70_000  # Gmail cuts a mail at 102 kB, after encoding
     assert len(made.short) < 900
     assert not any(tag in made.html for tag in ("<b>0", "<i>", "<u>"))
     assert "- 190 guests: failed" in made.body
-    assert "and 496 more" in made.short
+    assert "and 22 more" in made.short
 
 
 def test_digest_lists_open_findings_without_raising_the_severity(site: Site, night: ScheduledFleet) -> None:

@@ -9,7 +9,9 @@ from nanny_ops.control.findings import tracking
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.finding import TOPICS
 from nanny_ops.protocol.patch_report import Protection, RemainingPackage, Watch
+from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.report import ReportItem, ReportSection, WorkReport, as_text, last_night, newest, shorten
 from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet
 
@@ -68,6 +70,18 @@ def test_a_failed_backup_is_not_reported_beside_the_backup_that_the_patch_has_ma
     sim.database.write_now(lambda tx: tracking.record(tx, TEAM, seen, sim.now))
     sim.machines["a1"].protection = Protection(kind="backup", ours=True)
     assert "1 finding is open. Failed backup: g101" in text_of(play(sim))
+
+
+def test_many_lines_on_what_is_unknown_are_not_merged_like_guests(sim: SimulatedFleet) -> None:
+    seen = [tracking.Sighting(kind, "c", "guest-100", "a1", "", None) for kind in TOPICS if kind != "no_schedule"]
+    sim.database.write_now(lambda tx: tracking.record(tx, TEAM, seen, sim.now))
+    assert text_of(play(sim)).count("not known for a1.") == len(seen)
+
+
+def test_a_version_that_the_clone_did_not_get_is_not_blamed_on_a_canary(sim: SimulatedFleet) -> None:
+    left = [RemainingPackage(name="notes", why="newer_than_tested")]
+    sim.machines["a1"].reported = {"left": left, "rehearsal": Rehearsal(result="passed")}
+    assert "Left, since its clone did not get that version: notes." in text_of(play(sim))
 
 
 def test_a_plan_that_awaits_approval_is_not_the_last_run(sim: SimulatedFleet) -> None:

@@ -117,6 +117,13 @@ def test_a_guest_that_was_rolled_back_needs_no_reboot(night: ScheduledFleet) -> 
     assert [row.name for row in rows if row.restart_required] == ["web2"]
 
 
+@pytest.mark.parametrize(("release", "has_advice"), [("", True), ("13", False)])
+def test_the_mail_of_a_refused_upgrade_has_no_advice_on_policies(site: Site, release: str, has_advice: bool) -> None:
+    site.add()
+    site.emit("patch.ended", outcome="refused", reason="It lacks nesting.", agent_id="a1", release=release)
+    assert ("The reason names the rule" in site.queued()[0]["body"]) is has_advice
+
+
 def test_the_message_about_a_failed_backup_names_the_guest(night: ScheduledFleet) -> None:
     def title(tx: Tx) -> str:
         scope = tx.connection.execute(guests.select()).first().scope

@@ -2,6 +2,7 @@
 
 import html
 import re
+from dataclasses import replace
 from datetime import datetime
 
 import pytest
@@ -92,17 +93,17 @@ def test_an_update_that_is_kept_back_names_the_package_in_its_way_and_why_that_s
         assert reason in page
 
 
-def test_the_overview_gives_the_reason_of_a_held_fix(
+def test_the_overview_gives_the_reason_of_a_held_fix_beside_one_that_was_left(
     console: TestClient, fleet: TestClient, sim: SimulatedFleet
 ) -> None:
     fleet.post("/api/package-exceptions", json={"package": "tls", "reason": "Frozen."}).raise_for_status()
     held = RemainingPackage(name="tls", old_version="1", version="2", why="excluded", security=True)
-    sim.machines["shop"].reported = {"left": [held]}
+    sim.machines["shop"].reported = {"left": [held, replace(held, name="zlib", why="kept_back")]}
     patched(console, fleet, sim)
     (detail,) = [
         item["detail"] for item in fleet.get("/api/overview").json()["attention"] if "Security" in item["title"]
     ]
-    assert ("shop: Security fixes not installed: tls (on hold: Frozen)." in detail, "to install" in detail) == (
+    assert ("shop: Security fixes not installed: tls (on hold: Frozen), zlib" in detail, "to install" in detail) == (
         True,
         False,
     )
