@@ -129,10 +129,15 @@ def test_the_helper_restarts_a_service_and_checks_that_it_stays_up(node: AgentNo
         node.write("/etc/nanny-ops/policy.toml", "operations = ['restart']")
         node.sh("systemd-run --unit=steady sleep 600; systemd-run --wait --unit=broken false; true")
         node.write("/run/systemd/system/unused.service", "[Service]\nExecStart=/bin/true\n")
+        template = "[Service]\nType=oneshot\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n"
+        node.write("/run/systemd/system/each@.service", template)
+        node.sh("systemctl enable --runtime each@on")
         before = node.sh("systemctl show -p MainPID steady")
-        for unit, expected in {"steady": "ok", "broken": "script_failed", "unused": "refused"}.items():
-            bench.ask(StartJob(job=RestartJob(job_id=unit, vmid=None, unit=unit, timeout_seconds=60)))
-            assert outcome(wait(bench, JobPhase.DONE, job_id=unit)) == expected
+        outcomes = {"steady": "ok", "broken": "script_failed", "unused": "refused"}
+        for unit, expected in (outcomes | {"each@on": "ok", "each@off": "refused"}).items():
+            job_id = unit.replace("@", "-")
+            bench.ask(StartJob(job=RestartJob(job_id=job_id, vmid=None, unit=unit, timeout_seconds=60)))
+            assert outcome(wait(bench, JobPhase.DONE, job_id=job_id)) == expected
         assert node.sh("systemctl show -p MainPID steady") != before
     finally:
         node.sh("systemctl stop steady; systemctl reset-failed broken; true")
