@@ -76,9 +76,9 @@ class PatchCalls(Calls):
             wire_exception.PackageException, self._json(self._send("POST", "/api/package-exceptions", body=dict(body)))
         )
 
-    def proposed_holds(self, limit: int = PAGE) -> list[wire_exception.ProposedHold]:
-        """List the versions that were rolled back on one guest and are pending on others."""
-        rows = self._every("/api/package-exceptions/proposals", {}, limit)
+    def proposed_holds(self, limit: int = PAGE, **filters: str) -> list[wire_exception.ProposedHold]:
+        """List the versions that were rolled back on one guest and are pending on others; the filter is suspects."""
+        rows = self._every("/api/package-exceptions/proposals", filters, limit)
         return [self._record(wire_exception.ProposedHold, row) for row in rows]
 
     def exceptions(self, limit: int = PAGE, **filters: str) -> list[wire_exception.PackageException]:

@@ -128,7 +128,8 @@ def list_exceptions(
 def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
     """List the versions that are suspected of a rollback, and not held yet."""
     with connect() as client:
-        found = client.proposed_holds(limit)
+        # A program that adds each proposed hold also gets those that a schedule keeps for itself.
+        found = client.proposed_holds(limit, suspects="" if as_json else "false")
     show([asdict(proposal) for proposal in found], PROPOSAL_COLUMNS, as_json=as_json)
 
 

@@ -10,6 +10,7 @@ from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.state import Control, State
@@ -75,9 +76,15 @@ async def list_package_exceptions(
 
 
 @router.get("/proposals")
-async def list_proposed_holds(person: AsPerson, control: Control, paging: Paging) -> Listed[ProposedHold]:
-    """List the versions that are suspected of a rollback within 30 days, still pending on that guest, and not held."""
-    found = await control.database.read(lambda tx: hold_list.proposals(tx, person.teams, control.clock()))
+async def list_proposed_holds(
+    person: AsPerson,
+    control: Control,
+    paging: Paging,
+    suspects: Annotated[bool, Query(description="false: without the versions that schedules hold back")] = True,
+) -> Listed[ProposedHold]:
+    """List the versions that are suspected of a rollback within 30 days, still pending, and held by no user."""
+    find = hold_proposal.find if suspects else hold_list.proposals
+    found = await control.database.read(lambda tx: find(tx, person.teams, control.clock()))
     return paging.of(found[paging.offset :][: paging.limit], len(found))
 
 

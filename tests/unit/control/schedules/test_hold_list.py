@@ -99,7 +99,8 @@ def test_every_view_names_the_version_that_a_schedule_holds(
     why = {row["name"]: row["why"] for row in fleet.get("/api/upkeep").json()["items"]}
     assert why["shop"].startswith(f"Held back: cart 2 by schedule web, libxml by {EMAIL}.")
     assert why["wiki"] == ""
-    assert fleet.get(f"{HOLDS}/proposals").json()["total"] == 0
+    assert fleet.get(f"{HOLDS}/proposals?suspects=false").json()["total"] == 0
+    assert fleet.get(f"{HOLDS}/proposals").json()["total"] == 1
     rows = fleet.post("/api/tools/held_packages", json={"targets": ["shop"]}).json()["rows"]
     assert [(row["package"], row["by"]) for row in rows] == [("cart", "schedule web"), ("libxml", EMAIL)]
     assert rows[0]["release"] == f"nanny-ops hold remove {suspects(fleet)[0]['id']}"
