@@ -214,6 +214,8 @@ in_start_order() {
 # Print name and kind of the services of --restart-also that run and are not stale anyway.
 named_services() {
     printf '%s\n' "$restart_also" | tr ',' '\n' | grep -x '[A-Za-z0-9_][A-Za-z0-9_.@\\-]*' | while read -r name; do
+        # The restart of these would take along what is no service, such as all virtual machines of a node.
+        case $name in *.slice | *.scope | *.target | *.mount | *.automount | *.swap | *.device | *.socket) continue ;; esac
         ! grep -q -x -F -e "$name" "$work/stale" || continue
         [ ! -d "$root/run/systemd/system" ] || [ "$(unit_property "$name" ActiveState)" = active ] || continue
         printf '%s\tunit\n' "$name"

@@ -55,7 +55,7 @@ def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) ->
         before = machine.must("sh", "-c", started).split()
         options = ("--restart-services", "--restart-except=mi*", "--inventory=none", "--only=nanny-demo-tls")
         options += ("--restart-also=named.service,web.service,stopped.service,midnight.service,absent.service,un*",)
-        options += ("--restart-also=listed.service",)
+        options += ("--restart-also=listed.service,qemu.slice",)
         foreseen = read(machine.run(["sh", "/root/apt.sh", "--dry-run", *options]).stdout)
         assert machine.must("sh", "-c", started).split() == before
         done = machine.run(["sh", "/root/apt.sh", *options])
