@@ -128,6 +128,9 @@ def test_a_play_without_own_scripts_keeps_a_machine_strict(site: Site) -> None:
     site.machine.must("nanny-agent", "withdraw", "own-scripts", "--yes")
     passed(site.role())
     assert "The policy is strict" in site.machine.must("nanny-agent", "policy")
+    site.machine.must("sh", "-c", "echo 'imagse = true' >>/etc/nanny-ops/policy.toml")
+    passed(site.role())
+    assert "The policy is strict" in site.machine.must("nanny-agent", "policy")
     passed(site.role(agent_policy=site.variables["agent_policy"] | {"own_scripts": ["guests"]}))
     assert 'own_scripts = ["guests"]' in site.machine.must("cat", "/etc/nanny-ops/policy.toml")
 

@@ -10,8 +10,9 @@ from pathlib import Path
 from nanny_ops.cli.node.join import features, policy_file, toml_edit
 from nanny_ops.cli.node.join.step import Step, ask, read, write
 from nanny_ops.errors import MachineError, SettingsError
+from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.join import ALLOWANCES, Allowance
-from nanny_ops.protocol.agents.policy import PolicyFeature
+from nanny_ops.protocol.agents.policy import PolicyFeature, has_chosen_scripts
 from nanny_ops.protocol.text import text_file
 
 #: Restarts of services, and the removal of our snapshots, are part of a patch run.
@@ -71,6 +72,8 @@ def plan(file: Path, allowance: Allowance | None, *, strict: bool = False, rehea
         copy = next(path for number in count(1) if not (path := Path(f"{file}.old{number}")).exists())
         yield Step(f"Copy the present policy to {copy}", partial(write, copy, read(file), 0o644))
     text, places = policy_text(allowance), own_scripts_of(file, strict=strict)
+    if places is None and strict and _limits_scripts(file):  # the new policy has neither its hashes nor its signatures
+        places = frozenset()
     if places is not None:
         text = toml_edit.with_value(text, "own_scripts", sorted(places))
     text = features.changed(text, added, allow=True)
@@ -82,6 +85,10 @@ def plan(file: Path, allowance: Allowance | None, *, strict: bool = False, rehea
     if lost := _lost_features(file, text):
         parts.append(f"it no longer allows {', '.join(lost)}")
     yield Step("; ".join(parts), partial(policy_file.replace, file, text))
+
+
+def _limits_scripts(file: Path) -> bool:
+    return _is_readable(file) and has_chosen_scripts(policy.report(policy_file.load(file), str(file)))
 
 
 def _is_readable(file: Path) -> bool:

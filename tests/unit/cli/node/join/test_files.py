@@ -83,6 +83,14 @@ def test_another_join_neither_widens_nor_narrows_own_scripts(
     assert policy.load(str(file)).own_scripts == before
 
 
+@pytest.mark.parametrize("limit", ["scripts = []\n", 'signatures = "offline"\n'])
+def test_a_strict_join_that_replaces_another_limit_on_scripts_writes_the_key(tmp_path: Path, limit: str) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(limit)
+    step.make(list(allowance.plan(file, "guests", strict=True)), "")
+    assert policy.load(str(file)).own_scripts == frozenset()
+
+
 def test_a_faulty_policy_that_may_have_been_strict_is_replaced_by_a_strict_one(tmp_path: Path) -> None:
     file = tmp_path / "policy.toml"
     file.write_text(allowance.policy_text("guests") + "own_scripts = [\n")

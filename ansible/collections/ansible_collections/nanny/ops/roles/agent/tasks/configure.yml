@@ -27,6 +27,15 @@
   check_mode: false
   when: agent_policy is not none
 
+- name: Look for own_scripts in a policy that the agent cannot read
+  ansible.builtin.command:
+    argv: [grep, --quiet, --ignore-case, own.scripts, /etc/nanny-ops/policy.toml]
+  register: agent_unread_policy
+  changed_when: false # read-only
+  failed_when: false # the file may be missing
+  check_mode: false
+  when: agent_policy is not none and agent_present_policy.rc != 0
+
 - name: Write the policy and the trusted keys
   ansible.builtin.copy:
     content: "{{ item.content }}"

@@ -19,10 +19,14 @@ agent_is_there: "{{ agent_installed.stdout.startswith('ii ') if agent_package el
 agent_from_here: "{{ ['.' | realpath, agent_package or agent_wheelhouse] | path_join }}"
 agent_file: "{{ agent_from_here if agent_from_here is file else agent_package or agent_wheelhouse }}"
 agent_template: settings.toml.j2
+# A policy that the agent cannot read, for a mistake or since the agent is older, is taken to be strict if it has the key.
+agent_former_policy: >-
+  {{ {'own_scripts': []} if agent_unread_policy.rc | default(1) == 0
+     else agent_present_policy.stdout | default('{}', true) | from_json }}
 # A play from before this key must not undo 'nanny-agent withdraw own-scripts'.
 agent_kept_policy: >-
-  {{ agent_present_policy.stdout | default('{}', true) | from_json
-     | dict2items | selectattr('key', 'eq', 'own_scripts') | rejectattr('value', 'none') | items2dict
+  {{ agent_former_policy | dict2items
+     | selectattr('key', 'eq', 'own_scripts') | rejectattr('value', 'none') | items2dict
      if 'own_scripts' not in (agent_policy or {}) | map('lower') | map('replace', '-', '_') else {} }}
 agent_files:
   - path: /etc/nanny-ops/ca.pem
