@@ -98,7 +98,7 @@ def test_updates_and_the_report_name_the_images_that_are_pending_and_new(site: S
     site.ask()
     assert "Images: 1 with an update." in run("nanny-ops updates")
     key = roll_out(site, {"mode": "apply"})
-    assert "Images: 1 with an update." in run(f"nanny-ops report {key}")
+    assert "Images: 1 with an update." in run(f"nanny-ops report {key} --full")
     key = roll_out(site, IMAGES)
     assert f"New images: {APP}." in run(f"nanny-ops report {key}")
     assert [row["state"] for row in json.loads(run("nanny-ops image list --json"))] == ["up_to_date"]
