@@ -17,6 +17,10 @@ _DAY, _MONTH = "(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)", "(?:Jan|Feb|Mar|Apr|May|Jun|Ju
 _SPAN = r"\d+(?:\.\d+)? (?:seconds?|minutes?|hours?|days?|ms|s|min|h|d)\b"
 #: What differs between two runs of the demo, and what stands for it.
 VARYING = {
+    # Where this line is wrapped depends on the length of its dates.
+    r"(^- The next run is on .*)\n  ": r"\1 ",
+    # The daily check and the removal of snapshots add orders in their own time.
+    r"\d+ completed,": "NUMBER completed,",
     r"127\.0\.0\.1:(?!8080)\d+": "127.0.0.1:PORT",
     r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}": "ID",
     r"\bnanny-\d{14}-[0-9a-f]{4}\b": "nanny-ID",
