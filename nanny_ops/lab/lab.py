@@ -133,7 +133,8 @@ class Lab:
         image = demo_guest.prepared_image(self.cache, self.mirror)
         for vmid in self.real_vmids():
             self.power.container(vmid).create(image, self.cluster.guests[vmid].name)
-            self.power.container(vmid).configure(*configuration)
+            if configuration:  # a lab on whole machines keeps the file inside of them
+                self.power.container(vmid).configure(*configuration)
             self.start(vmid)
 
     def close(self) -> None:
