@@ -9,7 +9,8 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 def test_policy_summary_lists_only_restrictions() -> None:
     assert allowed(None) == []
     told = asdict(PolicyReport(modes=["dry-run"], targets=[], signatures="offline", threshold=2))
-    words = ["file: none", "only modes: dry-run", "only targets: none", "signatures: offline, 2 needed"]
+    words = ["file: none", "only modes: dry-run", "only targets: none", "own scripts: everywhere"]
+    words.append("signatures: offline, 2 needed")
     assert allowed(told) == words
     assert "rehearsals: allowed" in allowed(asdict(PolicyReport(rehearsals=True)))
     many = asdict(PolicyReport(commands=[f"c{number}" for number in range(150)]))

@@ -1,6 +1,7 @@
 """No option of any command of the three programs loses a value when it is given twice."""
 
 import argparse
+import os
 from typing import Any
 
 import pytest
@@ -44,7 +45,8 @@ def test_each_option_of_agent_and_helper_collects_or_refuses_a_second_value(
     options = [action for action in PARSERS[name]._actions if action.option_strings and action.nargs != 0]
     assert options
     for option in options:
-        one, two = list(option.choices or "12")[:2]
+        values = ["/1", "/2"] if option.type is os.path.abspath else ["1", "2"]
+        one, two = list(option.choices or values)[:2]
         words = [option.option_strings[0], one, option.option_strings[-1], two]
         if option.default == []:
             assert getattr(PARSERS[name].parse_args(words), option.dest) == [one, two]
