@@ -283,7 +283,7 @@ def test_reboot_for_an_offline_agent_can_be_cancelled_or_expires(site: Site, tmp
     told = ansible.play([{**module("placed", **mine, wait=False), "register": "it"}, module("back", **BACK)])
     assert (told.code, told.changes()) == (0, ["placed", "back"]), told.said
     assert told["back"].result["operation"]["status"] == "cancelled"
-    soon = stamp(now() + timedelta(seconds=5))
+    soon = stamp(now() + timedelta(seconds=45))  # Ansible must start before it, also on a busy machine
     told = ansible.play([module("late", **mine, expires_at=soon)])
     assert told["late"].how == "failed"
     assert (told["late"].changed, told["late"].result["operation"]["status"]) == (False, "expired"), told.said
