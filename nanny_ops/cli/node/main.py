@@ -113,6 +113,8 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
                 continue  # here the flag means the enrollment token; an agent with a static token does not register
             short = ("--token-file",) if (name, row.name) == ("register", "enrollment_token_file") else ()
             text = f"{row.help} ({row.env})"
+            if name in {"allow", "withdraw"} and row.name != "policy_file":
+                text = argparse.SUPPRESS  # these would bury the few options that matter there
             command.add_argument(row.flag, *short, dest=row.name, metavar=row.kind.upper(), help=text)
     _add_own_flags(command, name)
 

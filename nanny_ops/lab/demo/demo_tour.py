@@ -26,7 +26,7 @@ def suggestions(lab: Lab) -> str:
     commands = {
         "status": "what needs attention; the nodes are this machine, and stay unchecked",
         f"schedule run {SCHEDULE} --watch": "db1 gets its other updates, and the suspect stays held",
-        f"hold remove {demo_shop.NEW.name}": "releases the suspect",
+        f"hold remove {demo_shop.NEW.name}": "releases the suspect; first empty /etc/demo-shop.conf in db1",
         f"patch {WEB} --yes": "patches web1, with a snapshot and a health check",
         "cve list": "the CVE that is still open",
         "image list": "the Compose project on cache1; its Docker is SIMULATED",

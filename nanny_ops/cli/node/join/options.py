@@ -16,7 +16,8 @@ def add_options(command: argparse.ArgumentParser, name: str) -> None:
     command.add_argument("--yes", "-y", action="store_true", help="Do not ask for confirmation.")
     command.add_argument("--dry-run", action="store_true", help="Only show what would change.")
     if name in {"allow", "withdraw"}:
-        text = f"One of {', '.join(POLICY_FEATURES)}; without any, what is allowed is listed."
+        meanings = "; ".join(f"{feature}: {meaning}" for feature, meaning in POLICY_FEATURES.items())
+        text = f"{meanings}. Own scripts give the control plane root there. Without any, what is allowed is listed."
         command.add_argument("features", nargs="*", type=_feature, metavar="FEATURE", help=text)
         # From the node that does this for its cluster, and changes the rights that all share.
         command.add_argument("--policy-only", action="store_true", help=argparse.SUPPRESS)

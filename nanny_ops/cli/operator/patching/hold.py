@@ -16,7 +16,7 @@ from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, printable, show, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.package_exception import PackageException
 from nanny_ops.protocol.text.clock import now, stamp
 
@@ -47,6 +47,9 @@ def _hold_id(typed: str) -> str:
                 listed = ", ".join(f"{hold.id} ({hold.label})" for hold in named)
                 raise Conflict(f"Several versions of '{typed}' are held back; give one of these ids: {listed}.")
             return named[0].id
+        there = [hold.package for hold in active if typed in hold.applies_to.replace(",", " ").split()]
+        if there and not named:
+            raise NotFound(f"There is no hold '{typed}'. Give the name of a package held there: {', '.join(there)}.")
     return str(short_id.prefix_callback("package-exceptions")(typed))
 
 

@@ -25,6 +25,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Search
 from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.errors import NotFound
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import TEAM
 from tests.support.operator_client import EMAIL, sign_in_as, submit
@@ -127,6 +128,8 @@ def test_the_next_run_installs_a_released_version(held: PackagedFleet, fleet: Te
     next_night(held)
     assert held.pending() == {"shop": ["cart"]}
     held.guests["shop"].broken_by.clear()
+    with pytest.raises(NotFound, match="a package held there: cart"):
+        raise cli("hold", "remove", "shop").exception
     assert cli("hold", "remove", "cart").stdout == "cart 2 is released. The next run installs it on shop.\n"
     assert (suspects(fleet), fleet.get(f"{HOLDS}/proposals").json()["total"]) == ([], 0)
     next_night(held)
