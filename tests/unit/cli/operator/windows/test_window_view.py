@@ -72,9 +72,9 @@ def test_schedule_commands_add_change_and_skip(shell: Shell) -> None:
     changed = json.loads(shell("schedule change web --dry-run --vmid 100 --unset tag,security-only --json"))
     assert [changed["policy"][name] for name in ("mode", "security_only", "exclude")] == ["dry-run", False, ["nginx"]]
     assert (changed["select"]["tags"], changed["select"]["vmids"]) == ([], [100])
-    assert "Sat 2026-02-14" in shell("schedule skip web")
-    assert "Sat 2026-03-07" in shell("schedule pause web --until 2026-03-01")
-    assert "Sat 2026-01-31" in shell("schedule resume web")
+    assert "Saturday, 2026-02-14" in shell("schedule skip web")
+    assert "Saturday, 2026-03-07" in shell("schedule pause web --until 2026-03-01")
+    assert "Saturday, 2026-01-31" in shell("schedule resume web")
     assert "rollout-" in shell("schedule run web")
     assert "manual" in shell("schedule runs web")
     shell("schedule remove web")
