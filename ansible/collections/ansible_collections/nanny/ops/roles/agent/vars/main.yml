@@ -19,7 +19,7 @@ agent_is_there: "{{ agent_installed.stdout.startswith('ii ') if agent_package el
 agent_from_here: "{{ ['.' | realpath, agent_package or agent_wheelhouse] | path_join }}"
 agent_file: "{{ agent_from_here if agent_from_here is file else agent_package or agent_wheelhouse }}"
 agent_template: settings.toml.j2
-# A policy that the agent cannot read, for a mistake or since the agent is older, is taken to be strict if it has the key.
+# A policy that the agent cannot read, for a mistake or since the agent is older, counts as strict if it has the key.
 agent_former_policy: >-
   {{ {'own_scripts': []} if agent_unread_policy.rc | default(1) == 0
      else agent_present_policy.stdout | default('{}', true) | from_json }}
