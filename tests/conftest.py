@@ -41,7 +41,7 @@ from tests.unit.control.sqlite_store import FILE, NOW, with_store
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
 
-pytest_plugins = ["tests.spec.plugin", "tests.support.stopwatch", "tests.support.tiers"]
+pytest_plugins = ["tests.spec.plugin", "tests.support.failure_list", "tests.support.stopwatch", "tests.support.tiers"]
 
 # No test may depend on how busy the machine is.
 settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -4,6 +4,7 @@ import importlib.metadata
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -50,10 +51,10 @@ def test_run_script_exits_2_on_an_unknown_command_or_scenario(words: tuple[str, 
     assert "./run" in done.stderr
 
 
-def _ci(tmp_path: Path, failing: str) -> tuple["subprocess.CompletedProcess[str]", list[str]]:
+def _ci(tmp_path: Path, failing: str, work: str = "") -> tuple["subprocess.CompletedProcess[str]", list[str]]:
     """Run ``.ci/run`` beside a ``./run`` that only notes its calls, and return those, without the one of images."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
-    (tmp_path / "run").write_text(f'#!/bin/sh\necho "$*" >>calls\n[ "$*" != "{failing}" ]\n')
+    (tmp_path / "run").write_text(f'#!/bin/sh\necho "$*" >>calls\n{work}\n[ "$*" != "{failing}" ]\n')
     (tmp_path / "run").chmod(0o755)
     done = subprocess.run(["sh", tmp_path / ".ci/run"], capture_output=True, text=True, timeout=TIME_LIMIT, check=False)
     return done, [call for call in (tmp_path / "calls").read_text().splitlines() if call != "images"]
@@ -65,6 +66,14 @@ def test_ci_runs_and_times_every_stage_and_fails_if_one_does(tmp_path: Path, fai
     assert calls == [*STAGES, "test due --fit"]
     assert done.returncode == (0 if failing == "nothing" else 1)
     assert list(durations.read_measured(tmp_path / ".cache/durations").stages) == STAGES
+
+
+def test_ci_ends_with_the_tests_that_have_failed(tmp_path: Path) -> None:
+    (tmp_path / "test_sum.py").write_text("def test_right():\n    pass\ndef test_wrong():\n    assert 1 + 1 == 3\n")
+    plugins = "-p tests.support.stopwatch -p tests.support.failure_list"
+    tests = f"PYTHONPATH='{ROOT}' PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 '{sys.executable}' -m pytest {plugins}"
+    done, _calls = _ci(tmp_path, "test", f'[ "$*" != test ] || {tests} --measure=.cache/durations test_sum.py')
+    assert done.stdout.endswith("test_sum.py::test_wrong\n    E       assert (1 + 1) == 3\nFailed: 'test'\n")
 
 
 def test_ci_ends_if_it_cannot_be_set_up(tmp_path: Path) -> None:
