@@ -138,7 +138,8 @@ def _unanswered(status: int, reason: str, place: str) -> str:
 
 def _forbidden(reason: str, path: str, token_id: str, details: dict[str, Any]) -> ProxmoxForbidden:
     match = _MISSING.search(reason)
-    if match is None:
+    # For a restricted tag it names a privilege on the whole cluster, which nobody should be told to grant.
+    if match is None or "for modifying tag" in reason:
         return ProxmoxForbidden(f"The API token {token_id} may not use {path}: {reason[:300]}", **details)
     lacks = f"The API token {token_id} lacks {match['privilege']} on {match['path']}"
     hint = (

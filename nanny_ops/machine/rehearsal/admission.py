@@ -8,7 +8,7 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import ha
-from nanny_ops.machine.proxmox.guest import to_int
+from nanny_ops.machine.proxmox.guest import replications, to_int
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.rehearsal import isolation
 from nanny_ops.machine.rehearsal.isolation import Conf
@@ -63,6 +63,8 @@ def check_guest(pve: PveGuest, conf: Conf) -> bool:
     _check_memory(pve, to_int(conf.get("memory", DEFAULT_MEMORY)))
     if not types <= LINKING and ha.manages(pve.status()):
         raise refusal("It is locked while ZFS copies it, and if its node failed meanwhile, HA could not recover it.")
+    if types & COPYING:
+        _check_replication(pve)
     return types <= LINKING
 
 
@@ -99,6 +101,16 @@ def _check_storage(pve: PveGuest, storage: str, size: int) -> str:
     if free < wanted:
         raise refusal(f"Storage {storage} has {free >> 20} MiB left; the clone and a reserve need {wanted >> 20} MiB.")
     return kind
+
+
+def _check_replication(pve: PveGuest) -> None:
+    """Proxmox VE removes no snapshot of a guest while one of its replication jobs, even a disabled one, has none."""
+    for job in replications(pve.api.get(f"nodes/{pve.node}/replication") or []).get(pve.vmid, []):
+        if not job["last_sync"]:
+            raise refusal(
+                f"Its replication {job['id']} has never succeeded, so the snapshot for its clone could not be removed. "
+                "Run or delete that job."
+            )
 
 
 def _check_memory(pve: PveGuest, limit: int) -> None:

@@ -6,10 +6,11 @@ snapshot is taken. Each change is recorded first; :mod:`nanny_ops.machine.rehear
 """
 
 import secrets
+import zlib
 from contextlib import suppress
 from dataclasses import replace
 
-from nanny_ops.errors import ProxmoxError
+from nanny_ops.errors import ProxmoxError, ProxmoxForbidden
 from nanny_ops.machine.launch import pending_clone
 from nanny_ops.machine.launch.pending_clone import PendingClone
 from nanny_ops.machine.procedure import protection_check
@@ -24,8 +25,18 @@ from nanny_ops.machine.rehearsal.node import Node
 from nanny_ops.protocol import rehearsal
 from nanny_ops.protocol.snapshot import REHEARSAL
 
-#: IDs of clones. They are drawn at random, far from those that Proxmox VE offers, and fit the names of interfaces.
-FIRST_VMID, VMIDS, DRAWS = 900_000, 100_000, 10
+#: IDs of clones. They are far from those that Proxmox VE offers, and fit the names of interfaces.
+FIRST_VMID, VMIDS, VMIDS_OF_A_NODE = 900_000, 100_000, 10
+
+
+def vmids_of(node: str) -> range:
+    """Return the IDs of a node's clones.
+
+    They are few, since Proxmox VE keeps over a megabyte of statistics for each ID that a guest ever had. They follow
+    from the node's name, so that two nodes do not choose the same one at the same moment.
+    """
+    first = FIRST_VMID + zlib.crc32(node.encode()) % (VMIDS // VMIDS_OF_A_NODE) * VMIDS_OF_A_NODE
+    return range(first, first + VMIDS_OF_A_NODE)
 
 
 def make(context: JobContext, node: Node, pve: PveGuest) -> PendingClone:
@@ -63,11 +74,12 @@ def _purpose(mark: str) -> str:
 def _unused_vmid(node: Node, name: str, storages: list[str]) -> int:
     """Return an ID that no guest has and no volume, so that all volumes of that ID will be the clone's."""
     used = {int(row["vmid"]) for row in node.api.get("cluster/resources", type="vm")}
-    for _ in range(DRAWS):
-        vmid = FIRST_VMID + int(node.pace.random() * VMIDS)
+    used |= {clone.vmid for clone in pending_clone.list_pending(node.folder)}  # their removal is still being tried
+    vmids = vmids_of(name)
+    for vmid in vmids:
         if vmid not in used and not any(removal.volumes(node, name, storage, vmid) for storage in storages):
             return vmid
-    raise admission.refusal(f"No unused ID from {FIRST_VMID} on was found for a clone.")
+    raise admission.refusal(f"Its clone needs an ID from {vmids[0]} to {vmids[-1]}, and guests or disks have them all.")
 
 
 def _take_snapshot(node: Node, original: Guest, clone: PendingClone) -> None:
@@ -115,9 +127,21 @@ def _isolate(context: JobContext, node: Node, clone: PendingClone) -> None:
     if changes := isolation.changes(conf):
         node.api.put(path, digest=conf["digest"], **changes)
     try:
-        # Some services keep their data under the host name. Registered tags can make this call fail.
-        node.api.put(path, tags=rehearsal.TAG, **({"hostname": clone.hostname} if clone.hostname else {}))
+        _rename(node, path, clone)
     except ProxmoxError as error:
         context.notes.append(f"The clone had another host name than its original: {error.message}")
     if leaks := isolation.leaks(node.api.get(path, current=1), clone.vmid):
         raise admission.refusal("Its clone could not be isolated.", *leaks)
+
+
+def _rename(node: Node, path: str, clone: PendingClone) -> None:
+    """Give a clone its original's host name, under which some services keep their data, and the tag that marks it."""
+    names = {"tags": rehearsal.TAG} | ({"hostname": clone.hostname} if clone.hostname else {})
+    try:
+        node.api.put(path, **names)
+    except ProxmoxForbidden:
+        # Where the cluster restricts tags, changing them needs a privilege on all of it, which the token must not have.
+        conf = node.api.get(path)
+        if not removal.has_mark(conf, clone):
+            raise
+        node.root.put(path, digest=conf["digest"], **names)

@@ -5,6 +5,7 @@ right ends at the pool, so Proxmox VE itself refuses another guest that takes th
 whose task was killed needs root: it is locked, and may not have joined the pool.
 """
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -16,7 +17,7 @@ from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS, Api, Upid, follow
 from nanny_ops.machine.rehearsal.isolation import Conf
 from nanny_ops.machine.rehearsal.node import Node
-from nanny_ops.protocol.rehearsal import POOL
+from nanny_ops.protocol.rehearsal import POOL, first_name
 
 #: Seconds for which a job waits for other tasks of both guests, between two looks at them, and for a task of its own.
 PATIENCE, PAUSE, SECONDS = 300.0, 5.0, 1800.0
@@ -143,9 +144,16 @@ class _Removal:
             self._delete_loose_volumes(guest, conf)
             self._destroy_as_root(guest, conf)
         elif pool == POOL:
+            self._restore_name(guest, conf)
             self._destroy_with(self.node.api, guest, conf)
         else:
             raise ProxmoxError(f"It was taken out of the pool {POOL}. Destroy it, or clear its notes to keep it.")
+
+    def _restore_name(self, guest: Guest, conf: Conf) -> None:
+        """Give a clone its first name again: SDN has a DNS record of that, and deletes the one of its last name."""
+        if conf.get("hostname") != (name := first_name(self.clone.original)):
+            with suppress(ProxmoxError):  # a record that stays is no reason to keep the clone
+                self.node.api.put(f"{guest.path}/config", digest=conf["digest"], hostname=name)
 
     def _delete_loose_volumes(self, guest: Guest, conf: Conf) -> None:
         """Delete the disk that was being copied, which no configuration names; the clone still has the ID."""

@@ -13,7 +13,7 @@ from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.schema.permission import refused
 from nanny_ops.lab.pve.state import setting, snapshot
-from nanny_ops.lab.pve.state.guest import Conf, Guest
+from nanny_ops.lab.pve.state.guest import Conf, Guest, sorted_tags
 from nanny_ops.lab.pve.state.task import Worker
 
 #: Parameters of the call that are not settings.
@@ -81,6 +81,8 @@ def _check_privileges(api: Api, call: Call, fresh: Conf, touched: set[str]) -> N
         call.caller.need(f"/vms/{call.vmid}", setting.privilege(call.kind, name))
     for name in sorted(setting.ROOT_ONLY & {*fresh, *touched}) if call.kind == "qemu" else ():
         raise Refusal(500, f"only root can set '{name}' config")
+    if "tags" in {*fresh, *touched} and api.cluster.registered_tags:
+        _check_tags(api, call, str(fresh.get("tags", "")))
     for name in filter(setting.is_network, fresh):
         call.caller.need(setting.bridge_path(str(fresh[name])), "SDN.Use")
     if call.kind == "lxc" and any(re.fullmatch(r"dev\d+", name) for name in (*fresh, *touched)):
@@ -91,6 +93,14 @@ def _check_privileges(api: Api, call: Call, fresh: Conf, touched: set[str]) -> N
         before = api.cluster.find(call.node, "lxc", call.vmid).conf.get("features", "")
         if _flags(str(fresh["features"])) ^ _flags(str(before)):
             raise refused("changing feature flags (except nesting) is only allowed for root@pam")
+
+
+def _check_tags(api: Api, call: Call, tags: str) -> None:
+    """Only who may modify the whole cluster may add or remove a registered tag."""
+    before = api.cluster.find(call.node, call.kind, call.vmid).tags
+    changed = (set(before) ^ set(sorted_tags(tags).split(";"))) & api.cluster.registered_tags
+    if changed and not call.caller.may("/", "Sys.Modify"):
+        raise refused(f"/, Sys.Modify for modifying tag '{min(changed)}'")
 
 
 def _flags(features: str) -> set[str]:

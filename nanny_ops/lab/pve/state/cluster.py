@@ -69,6 +69,8 @@ class Cluster:
     ha_rules: dict[str, HaRule] = field(default_factory=dict)
     #: The options of the HA scheduler, such as ``ha-auto-rebalance``.
     crs: dict[str, str] = field(default_factory=dict)
+    #: Tags that only who may modify the whole cluster may add or remove.
+    registered_tags: set[str] = field(default_factory=set)
     ceph: Ceph | None = None
     #: True after ``pvecm create``: a cluster of one node is one too.
     created: bool = False

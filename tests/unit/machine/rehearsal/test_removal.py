@@ -11,7 +11,7 @@ from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.storage import Volume
 from nanny_ops.machine.guest_starter import lock_instance
 from nanny_ops.machine.launch import launcher, pending_clone
-from nanny_ops.machine.rehearsal.clone import FIRST_VMID
+from nanny_ops.machine.rehearsal.clone import vmids_of
 from nanny_ops.machine.targets import target_lock
 from nanny_ops.protocol.logic.progress import REHEARSAL_STEPS
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL
@@ -136,15 +136,33 @@ def test_proxmox_refuses_to_destroy_a_guest_that_takes_the_id_at_the_last_moment
 
 def test_an_id_is_not_used_if_a_guest_or_a_loose_volume_has_it(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
-    draws = iter([0.0, 0.000_015, 0.5])
-    node.add(FIRST_VMID, node="pve2")
-    loose = Volume(f"thin:vm-{FIRST_VMID + 1}-disk-0", "rootdir", "raw", 1, 0, FIRST_VMID + 1)
+    first, second, third, *_ = vmids_of("pve1")
+    node.add(first, node="pve2")
+    loose = Volume(f"thin:vm-{second}-disk-0", "rootdir", "raw", 1, 0, second)
     node.state.storages["thin"].volumes["pve1"] = [loose]
-    node.pace = type(node.pace)(node.pace.tick, node.pace.sleep, lambda: next(draws, 0.5))
     report = node.run().report
     assert report is not None
     assert report.rehearsal is not None
-    assert (report.rehearsal.vmid, node.state.storages["thin"].volumes["pve1"]) == (950_000, [loose])
+    assert (report.rehearsal.vmid, node.state.storages["thin"].volumes["pve1"]) == (third, [loose])
+
+
+def test_a_node_uses_one_id_again_and_again_and_another_node_has_others(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path, offered="broken")
+    node.run(name="op-1"), node.run(name="op-2")
+    assert {vmid for vmid, _conf in node.disks.starts[1:]} == {vmids_of("pve1")[0]}
+    assert (len(node.done("vzclone")), set(vmids_of("pve1")) & set(vmids_of("pve2"))) == (2, set())
+
+
+def test_a_clone_is_destroyed_under_the_name_that_it_was_made_with(tmp_path: Path) -> None:
+    node, names = RehearsalNode(tmp_path), list[str]()
+
+    def look(name: str) -> None:
+        if name.startswith("DELETE") and "snapshot" not in name:
+            names.extend(clone.conf["hostname"] for clone in node.others())
+
+    node.at_moment = look
+    node.run()
+    assert (names, node.leftovers()) == (["nanny-rehearsal-101"], [])
 
 
 def test_an_empty_locked_guest_is_reported_and_not_destroyed(tmp_path: Path) -> None:

@@ -6,7 +6,9 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.errors import ProxmoxForbidden
 from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.lab.pve.state.job import Replication
 from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import JobResult
@@ -16,7 +18,8 @@ from nanny_ops.protocol.logic.progress import REHEARSAL_STEPS
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL
 from nanny_ops.protocol.rehearsal import Rehearsal, is_clone
-from tests.fakes.rehearsal_node import GIB, VMID, RehearsalNode
+from tests.fakes.rehearsal_node import GIB, TOKEN, VMID, RehearsalNode
+from tests.fakes.simulated_pve import Direct
 
 
 def rehearsal_of(result: JobResult) -> Rehearsal:
@@ -63,6 +66,31 @@ def test_the_clone_boots_twice_without_a_link_and_is_known_as_a_clone(tmp_path: 
     assert all(first[key].endswith(",link_down=1") for key in ("net0", "net1"))
     assert (first["hostname"], first.keys() & {"onboot", "protection"}) == ("g101", set())
     assert is_clone(name=first["hostname"], tags=first["tags"], pool=CLONE_POOL)
+
+
+def test_a_clone_with_a_registered_tag_gets_the_host_name_of_its_original(tmp_path: Path) -> None:
+    node, refusals = RehearsalNode(tmp_path, tags=("prod",)), list[str]()
+    node.state.registered_tags = {"prod", CLONE_POOL}
+
+    def change_tags(moment: str) -> None:
+        if moment == "step clone-boot":
+            with pytest.raises(ProxmoxForbidden) as refused:
+                Direct(node, "pve1", TOKEN).put(f"nodes/pve1/lxc/{node.others()[0].vmid}/config", tags="other")
+            refusals.append(refused.value.message)
+
+    node.at_moment = change_tags
+    assert node.run().outcome == "ok"
+    assert {(conf["hostname"], conf["tags"]) for _vmid, conf in node.disks.starts[1:]} == {("g101", CLONE_POOL)}
+    (message,) = refusals
+    assert ("for modifying tag" in message, "pveum" in message) == (True, False)
+
+
+def test_a_replication_that_has_never_succeeded_is_named_before_a_snapshot_is_made(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path, storage="zfs")
+    node.state.replications["101-0"] = Replication(VMID, 0, "pve2", enabled=False)
+    assert_refused(node, node.run(), "Its replication 101-0 has never succeeded")
+    node.state.replications["101-0"] = Replication(VMID, 0, "pve2", last_sync=1)
+    assert node.run(name="op-2").outcome == "ok"
 
 
 def test_the_result_names_what_needs_the_network_and_asks_no_other_address(tmp_path: Path) -> None:
