@@ -7,8 +7,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import pytest
+
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.guests.docker_image import docker_image, equip
+from nanny_ops.lab.guests.docker_variant import DEBIAN, TODAY, VARIANTS, Variant
 from nanny_ops.lab.guests.registry import Registry
 from nanny_ops.lab.lab import Lab
 from nanny_ops.machine.targets.target import Lxc
@@ -17,6 +20,9 @@ from tests.support.containers import need_real_containers
 #: Seconds for a script in a guest, on a busy machine.
 DEADLINE = 300
 READY = "until docker info && curl --fail --silent http://127.0.0.1:5000/v2/; do sleep 0.5; done >/dev/null 2>&1"
+#: Marks for a test that runs with each variant of Docker, or with the two that differ most.
+each_variant = pytest.mark.parametrize("variant", VARIANTS.values(), ids=str)
+old_and_new = pytest.mark.parametrize("variant", [DEBIAN, TODAY], ids=str)
 
 
 @dataclass(frozen=True)
@@ -48,6 +54,14 @@ class DockerGuest:
         (self.root / "opt" / project).mkdir(exist_ok=True)
         (self.root / "opt" / project / "compose.yaml").write_text(compose)
         self.sh(f"cd /opt/{project}; {command}")
+
+    def use(self, variant: Variant) -> None:
+        """Change its Compose, or its image store; each store has containers and images of its own."""
+        settings = self.root / "etc/docker/daemon.json"
+        before = settings.read_text() if settings.exists() else "{}"
+        variant.write(self.root, self.lab.cache)
+        if settings.read_text() != before:
+            self.sh(f"systemctl reset-failed docker.service; systemctl restart docker.service; {READY}")
 
     def clear(self) -> None:
         """Remove all containers, images and projects, for the next test."""

@@ -192,7 +192,7 @@ SHARDS = (
         "applications",
         covers=(*_PATCH, *_control("applications"), *_source("lab/guests")),
         files=("tests/integration/applications/",),
-        images=("docker",),
+        images=("docker", "compose"),
         processes=2,
     ),
     Shard(

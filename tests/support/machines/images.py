@@ -17,6 +17,7 @@ from nanny_ops.lab.emulated_machine import boot_files
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.guests.demo_guest import prepared_image
 from nanny_ops.lab.guests.docker_image import docker_image
+from nanny_ops.lab.guests.docker_variant import current_compose
 from nanny_ops.lab.guests.service_image import service_image
 from nanny_ops.lab.images.image import cache_dir, debian_image
 from nanny_ops.lab.images.machine_image import machine_image
@@ -37,6 +38,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "wordpress": wordpress_image,
     "servers": server_image,
     "docker": docker_image,
+    "compose": current_compose,
     "managers": manager_image,
     "release": release_image,
     "kernel": boot_files,
