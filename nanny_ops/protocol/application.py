@@ -6,7 +6,7 @@ from typing import Annotated, NamedTuple
 
 from annotated_types import MaxLen
 
-from nanny_ops.protocol import image_name
+from nanny_ops.protocol import image_label, image_name
 
 Word = Annotated[str, MaxLen(64)]
 Name = Annotated[str, MaxLen(255)]
@@ -31,6 +31,10 @@ WHY_LEFT = {
     "files_differ": "its Compose files differ from what runs",
     "files_unread": "Compose cannot read its files",
     "stopped": "not running",
+    "label": "its label nanny-ops.update says so",
+    "watchtower_label": "its label com.centurylinklabs.watchtower.enable says so",
+    "monitor_only": "its label com.centurylinklabs.watchtower.monitor-only says so",
+    "tied_to_label": "its update would also change a service that a label leaves out",
     "outside_data": "it has data outside the snapshot",
     "exception": "held",
     "suspect": "suspected of having broken a guest",
@@ -80,6 +84,13 @@ class Service:
     #: the container runs it; or why it got none.
     newest: Digest = ""
     problem: Sentence = ""
+    #: The platform of its image, such as ``linux/amd64``; empty if it is unknown.
+    platform: Word = ""
+    #: The version of its image and the link to the release notes, if the image's labels have them.
+    version: Word = ""
+    notes_url: Name = ""
+    #: A key of :data:`WHY_LEFT` if a label of the container keeps patches from updating it; else empty.
+    opt_out: Word = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,12 +129,38 @@ class ImageUpdate:
     digest: Digest = ""
     image_id: Digest = ""
     old_image_id: Digest = ""
+    #: The versions of the image that ran and of the new one, and the link to the release notes, if labels have them.
+    old_version: Word = ""
+    version: Word = ""
+    notes_url: Name = ""
+
+    @property
+    def link(self) -> str:
+        """Return the link to the release notes, unless an agent has sent something else in its place."""
+        return image_label.link(self.notes_url)
+
+    def change(self) -> str:
+        """Return the old and the new version, such as ``1.2 to 1.3``; empty if the new one has no label."""
+        old, new = image_label.version(self.old_version), image_label.version(self.version)
+        if old and new:
+            return f"a new build of {new}" if old == new else f"{old} to {new}"
+        return new
+
+    def headline(self) -> str:
+        """Return the name of the image, with its versions if they are known."""
+        return f"{self.image} ({change})" if (change := self.change()) else self.image
 
     def describe(self, *, rolled_back: bool | None) -> str:
         """Return what happened, in a few words."""
         if self.why:
             return WHY_LEFT["current"] if self.why == "current" else f"left: {WHY_LEFT.get(self.why, self.why)}"
-        return f"{'rolled back from' if rolled_back else 'updated to'} {image_name.short(self.digest)}"
+        old, new = image_label.version(self.old_version), image_label.version(self.version)
+        if old and old == new:
+            old, new = "", f"a new build of {new}"
+        new = new or image_name.short(self.digest)
+        if rolled_back:
+            return f"rolled back from {new} to {old}" if old else f"rolled back from {new}"
+        return f"updated from {old} to {new}" if old else f"updated to {new}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -163,7 +200,7 @@ class ImagePlan:
 
     def choose(self, project: Project, service: Service) -> Choice:
         """Return what happens to a service."""
-        if why := project.why or service.why:
+        if why := service.opt_out or project.why or service.why:
             return Choice(why)
         if not service.running:
             return Choice("stopped")

@@ -10,7 +10,7 @@ from nanny_ops.machine.procedure.applications.docker import Container, Engine, I
 from nanny_ops.machine.procedure.applications.files import Definition, Files
 from nanny_ops.machine.procedure.target_query import run_queries
 from nanny_ops.machine.targets.target import Lxc, Target
-from nanny_ops.protocol import image_name
+from nanny_ops.protocol import image_label, image_name
 from nanny_ops.protocol.application import MAX_ITEMS, MAX_SERVICES, Applications, Project, Service
 from nanny_ops.protocol.logic.package_list import plain
 
@@ -112,7 +112,7 @@ def _services(found: Found, containers: Sequence[Container]) -> list[Service]:
         own = item.service if item.config_hash else ""
         name = item.swarm_service or own or item.name.lstrip("/")
         if name not in services or (item.is_running and not services[name].running):
-            services[name] = _service(found, item, plain(name)[:255])
+            services[name] = _labelled(found, item, _service(found, item, plain(name)[:255]))
     return list(services.values())
 
 
@@ -132,20 +132,27 @@ def _service(found: Found, item: Container, name: str) -> Service:
     return replace(service, image=str(parsed), digests=digests[: MAX_ITEMS - 1], why=why)
 
 
+def _labelled(found: Found, item: Container, service: Service) -> Service:
+    """Take the version from the image: a container keeps the labels of its first image if Watchtower has renewed it."""
+    image = found.images.get(item.image_id, Image(id=""))
+    version, notes_url = image_label.read(image_name.parse(item.image), image.labels)
+    platform = "/".join(filter(None, ("linux", image.architecture, image.variant))) if image.architecture else ""
+    return replace(service, version=version, notes_url=notes_url, platform=plain(platform)[:64], opt_out=item.opt_out)
+
+
 def _with_answers(target: Target, found: Found, projects: list[Project], ask: Collection[str]) -> list[Project]:
-    used = {item.image for project in projects for item in project.services if item.running and not item.why}
-    names = [name for text in sorted(used.intersection(ask)) if (name := image_name.parse(text))]
-    queries = [registry.query(name, found.engine, found.login_for(str(name))) for name in names]
-    answers = dict(zip(map(str, names), run_queries(target, queries), strict=True))
+    asker = registry.Asker(target, found.engine)
 
     def answered(service: Service) -> Service:
-        if service.image not in answers or service.why:
+        name = image_name.parse(service.image)
+        if name is None or service.image not in ask or service.why or not service.running:
             return service
         image = found.images.get(service.image_id, Image(id=""))
         manifests = [
             item.manifest.get("digest", "") for item in found.containers if item.manifest and item.image_id == image.id
         ]
-        digest, is_same, problem = registry.newest(answers[service.image], image, found.engine, manifests)
+        known = set(filter(None, [*service.digests, *manifests]))
+        digest, is_same, problem = asker.newest(name, found.login_for(service.image), image, known)
         digests = list(dict.fromkeys([*service.digests, digest])) if is_same else service.digests
         return replace(service, newest=digest, digests=digests, problem=problem)
 

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure.applications import labels
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.machine.targets.target import STANDARD_PATH
 from nanny_ops.protocol.logic.package_list import plain
@@ -27,6 +28,9 @@ _LABELS = {
     "depends_on": COMPOSE_LABEL + "depends_on",
     "stack": "com.docker.stack.namespace",
     "swarm_service": "com.docker.swarm.service.name",
+    "update": labels.OWN,
+    "watchtower": labels.WATCHTOWER,
+    "monitor_only": labels.MONITOR_ONLY,
 }
 
 
@@ -65,6 +69,14 @@ class Container:
     depends_on: str = ""
     stack: str = ""
     swarm_service: str = ""
+    update: str = ""
+    watchtower: str = ""
+    monitor_only: str = ""
+
+    @property
+    def opt_out(self) -> str:
+        """Return the key of ``WHY_LEFT`` if one of its labels keeps patches from updating it; else empty."""
+        return labels.opt_out(self.update, self.watchtower, self.monitor_only)
 
     @property
     def is_running(self) -> bool:
@@ -80,6 +92,7 @@ class Image:
     digests: list[str] | None = None
     architecture: str = ""
     variant: str | None = ""
+    labels: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -89,6 +102,8 @@ class Engine:
     root_dir: str
     driver: list[list[str]] | None = None
     registries: dict[str, Any] | None = None
+    proxy: str = ""
+    no_proxy: str = ""
 
     @property
     def uses_containerd_store(self) -> bool:
@@ -113,6 +128,7 @@ def with_errors(argv: Sequence[str], max_output: int = 8192, seconds: int = SECO
 def engine_query() -> Query:
     """Return the query for :class:`Engine`."""
     fields = {"root_dir": ".DockerRootDir", "driver": ".DriverStatus", "registries": ".RegistryConfig"}
+    fields |= {"proxy": ".HTTPSProxy", "no_proxy": ".NoProxy"}
     return with_errors(command("info", "--format", _template(fields)), 16 * 1024)
 
 
@@ -137,7 +153,7 @@ def containers_query() -> Query:
 def images_query() -> Query:
     """Return the query for each :class:`Image` that a container uses."""
     fields = {"id": ".Id", "digests": ".RepoDigests", "architecture": ".Architecture", "variant": '(index . "Variant")'}
-    return _inspect_all("image", _template(fields), 64 * 1024)
+    return _inspect_all("image", _template(fields)[:-1] + f',"labels":{labels.TEMPLATE}}}', 160 * 1024)
 
 
 def _inspect_all(kind: str, template: str, max_output: int) -> Query:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.machine.procedure import disk_space
-from nanny_ops.machine.procedure.applications import docker
+from nanny_ops.machine.procedure.applications import docker, labels
 from nanny_ops.machine.procedure.applications.discovery import Found
 from nanny_ops.machine.procedure.target_query import Query, run_queries
 from nanny_ops.machine.targets.target import Target
@@ -30,7 +30,8 @@ _DATABASES = {
 _DETAILS = (
     '{"id":{{json .Id}},"size":{{json .Size}},"created":{{json (or (index . "Created") "")}},'
     '"platform":"{{.Os}}/{{.Architecture}}{{with index . "Variant"}}/{{.}}{{end}}",'
-    '"variables":{{json (index .Config "Env")}},"volumes":{{json (index .Config "Volumes")}}}'
+    '"variables":{{json (index .Config "Env")}},"volumes":{{json (index .Config "Volumes")}},'
+    f'"labels":{labels.TEMPLATE}}}'
 )
 
 
@@ -44,6 +45,7 @@ class Details:
     platform: str = ""
     variables: list[str] | None = None
     volumes: dict[str, Any] | None = None
+    labels: dict[str, str] = field(default_factory=dict)
 
     def version(self, variable: str) -> str:
         """Return the major version of a database; empty if the image has none of that kind."""

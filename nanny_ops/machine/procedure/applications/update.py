@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.applications.recreation import Ties
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.protocol import image_label, image_name
 from nanny_ops.protocol.application import MAX_SERVICES, ImagePlan, ImageUpdate, Project, Service
 from nanny_ops.protocol.image_name import DIGEST
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -114,6 +115,30 @@ def _names(updates: list[ImageUpdate]) -> str:
     return first_of([f"{item.project}/{item.service}" for item in updates], 5)
 
 
+def _sparing_opted_out(project: Project, ties: Ties, updates: list[ImageUpdate]) -> list[ImageUpdate]:
+    """Leave the updates that would give another image to a service with a label against that.
+
+    Compose gives one image to all services of a tag that it is told, and it is told those that are tied to an update.
+    """
+    new = {item.service: item.image_id for item in updates if not item.why}
+    named = ties.named(new)
+    told = [item for item in project.services if item.name in named]
+    at_risk = {
+        item.name
+        for item in told
+        for other in told
+        if item.opt_out and other.image == item.image and new.get(other.name, other.image_id) != item.image_id
+    }
+    found = []
+    for item in updates:
+        if not item.why and (spared := sorted(at_risk & ties.named([item.service]))):
+            reason = f"It is tied to {first_of(spared, 3)}, whose tag another service has too."
+            found.append(replace(item, why="tied_to_label", reason=reason))
+        else:
+            found.append(item)
+    return found
+
+
 @dataclass
 class _Puller:
     """Decides about each service, and pulls each image once."""
@@ -137,6 +162,8 @@ class _Puller:
         for number, item in enumerate(updates):
             if not item.why and (other := barred.get(item.image)):
                 updates[number] = replace(item, why=other.why, reason=other.reason)
+        if ties:
+            updates = _sparing_opted_out(project, ties, updates)
         new = [item for item in updates if not item.why]
         work = recreation.work_for(self.found, project, ties, new) if ties else None
         chosen = work.updates if work else []
@@ -146,7 +173,7 @@ class _Puller:
     def _decide(self, project: Project, service: Service) -> ImageUpdate:
         why, digest = self.plan.choose(project, service)
         update = ImageUpdate(project=project.name, service=service.name, image=service.image, digest=digest)
-        update = replace(update, old_image_id=service.image_id)
+        update = replace(update, old_image_id=service.image_id, old_version=service.version)
         if why:
             outside = ", ".join(item.describe() for item in project.outside) if why == "outside_data" else ""
             return replace(update, why=why, reason=(outside or project.reason)[:1024])
@@ -157,6 +184,8 @@ class _Puller:
         if new.why:
             return replace(update, why=new.why, reason=new.reason)
         update = replace(update, digest=digest or new.digest, image_id=new.details.id)
+        version, notes_url = image_label.read(image_name.parse(service.image), new.details.labels)
+        update = replace(update, version=version, notes_url=notes_url)
         if new.details.id == old.id:
             return replace(update, why="current")
         if self.plan.is_suspect(service.image, [update.digest]):
