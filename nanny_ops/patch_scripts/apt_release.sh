@@ -2,13 +2,16 @@
 # Upgrade Debian to its next release, in two runs. The agent has this script itself; the control plane does not send it.
 #
 #   apt_release.sh --release=VERSION [--download-only | --no-refresh] [--skip-repositories] [--exclude=a,b]
-#                  [--lock-timeout=SECONDS] [--inventory=SHA256]
+#                  [--lock-timeout=SECONDS] [--inventory=SHA256] [--resume]
 #
 # Before the first run, the caller puts the files of /etc/apt that change below $place/files. --download-only changes
 # nothing outside $place: it fetches the indexes of both releases, and all packages. The second run never refreshes the
 # indexes, so it installs exactly those versions; with --no-refresh it does not fetch a missing package either.
 # A repository that cannot be read ends the download, unless --skip-repositories is given.
-# Output and exit codes are those of apt.sh, and 9 means that the upgrade would change an excluded or essential package.
+# The admin's repairs in /etc/nanny-ops/repairs.d run when a step of the new release fails, and after the last step.
+# --resume continues a second run that has failed, with the step at which it stopped.
+# Output and exit codes are those of apt.sh. 9 means that the upgrade is refused, for example since it would change an
+# excluded or essential package, and 10 that all packages are installed but a repair has failed.
 # nanny-ops: rehearsal
 self=apt_release.sh
 family=Debian
@@ -25,11 +28,12 @@ name_pattern='[a-z0-9][a-z0-9+.-]*'
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_install.sh"
 . "${0%/*}/apt_inventory.sh"
+. "${0%/*}/apt_release_repairs.sh"
 
 export DEBIAN_FRONTEND=noninteractive DEBIAN_PRIORITY=critical APT_LISTCHANGES_FRONTEND=none NEEDRESTART_MODE=l UCF_FORCE_CONFFOLD=1
 # Not in /tmp, which Debian 13 hides below a tmpfs.
 place=$root/var/cache/nanny-ops-release
-pause=${NANNY_LOCK_PAUSE:-5} stopped='' target='' downloads=false offline='' skips=false
+pause=${NANNY_LOCK_PAUSE:-5} stopped='' target='' downloads=false offline='' skips=false resumes=false
 
 for word; do
     shift
@@ -38,6 +42,7 @@ for word; do
         --download-only) downloads=true ;;
         --no-refresh) offline=--no-download ;;
         --skip-repositories) skips=true ;;
+        --resume) resumes=true ;;
         *) set -- "$@" "$word" ;;
     esac
 done
@@ -119,6 +124,7 @@ foreseen() { # field
 }
 
 download() {
+    check_repairs
     cp "$status" "$work/status"
     mkdir -p "$place/old" && link_indexes "$lists" "$place/old" # apt-get refuses a repository whose Origin has changed
     fetch_indexes old
@@ -164,11 +170,21 @@ conclude() { # exit code, and the reason unless it is 0
     exit "$1"
 }
 install_step() { # title, arguments for apt-get
-    echo "== $1" && shift
+    title=$1 && shift
+    if $resumes && grep -q -s -x -F -e "$title" "$place/steps"; then return; fi
+    echo "== $title"
     began=$(date +%s) # each step waits anew for a lock
-    attempt ${offline:+"$offline"} "$@"
+    if $resumes; then
+        finish_dpkg
+        attempt ${offline:+"$offline"} --fix-broken "$@"
+    else
+        attempt ${offline:+"$offline"} "$@"
+    fi
+    if [ -e "$place/switched" ]; then repair_step "$@"; fi # the repairs are meant for the new release
     [ -z "$stopped" ] || conclude "$stopped" "it was stopped during 'apt-get $*'."
-    [ "$code" -eq 0 ] || conclude 100 "'apt-get $*' ended with exit code $code$(describe_cause "$work/errors")."
+    [ "$code" -eq 0 ] || conclude 100 "'apt-get $*' ended with exit code $code$(describe_cause "$work/errors")${unrepaired:+; $unrepaired}."
+    unrepaired=''
+    echo "$title" >>"$place/steps"
 }
 
 # The next version of MariaDB cannot recover the data of one that was killed.
@@ -191,22 +207,32 @@ switch_sources() {
     # So that an admin's apt knows the new release too; the next refresh makes up for a failure.
     find "$lists" -maxdepth 1 -type f ! -name lock -delete
     find "$place/new" -maxdepth 1 -type f ! -name lock -exec cp -p -t "$lists" {} +
-    use new
+    : >"$place/switched"
 }
 
 install() {
     [ -d "$place/new" ] || fail 6 "the packages of Debian $target are missing in $place. Nothing was changed."
-    beside >"$work/beside-before"
+    if $resumes && [ -s "$place/before" ]; then # the changes are those since the first run
+        cp "$place/before" "$place/beside-before" "$work"
+    else
+        rm -f "$place/steps" "$place/switched"
+        beside >"$work/beside-before"
+        cp "$work/beside-before" "$work/before" "$place"
+    fi
     trap 'stopped=129' HUP
     trap 'stopped=130' INT
     trap 'stopped=143' TERM
-    use old
-    install_step "Bringing Debian $(release VERSION_ID) up to date" --with-new-pkgs upgrade
-    stop_mariadb
-    switch_sources
+    if [ ! -e "$place/switched" ]; then
+        use old
+        install_step "Bringing Debian $(release VERSION_ID) up to date" --with-new-pkgs upgrade
+        stop_mariadb
+        switch_sources
+    fi
+    use new
     install_step "Upgrading the packages that need no others" upgrade --without-new-pkgs
     install_step "Upgrading all other packages" dist-upgrade
     [ "$(release VERSION_ID)" = "$target" ] || conclude 100 "apt-get has ended, but the system is Debian $(release VERSION_ID)."
+    repair_last
     apt -s dist-upgrade >"$work/simulation" 2>/dev/null
     section 'The following packages have been kept back' "$work/simulation" | sed "s/\$/$tab$tab${tab}kept_back/" | notes_left
     conclude 0
@@ -216,6 +242,6 @@ while who=$(holder "$database/lock-frontend" "$database/lock") && [ -n "$who" ];
     wait_for_lock "$who" || blocked "$who" "dpkg was locked for more than $lock_timeout s."
 done
 damage=$(interrupted)
-[ -z "$damage" ] || fail 6 "dpkg was interrupted: $damage. Patch the guest with --repair first."
+[ -z "$damage" ] || $resumes || fail 6 "dpkg was interrupted: $damage. Patch the guest with --repair first."
 installed "$work/known" >"$work/before"
 if $downloads; then download; else install; fi

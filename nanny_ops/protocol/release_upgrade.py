@@ -16,6 +16,8 @@ Words = Annotated[list[Word], MaxLen(64)]
 OPERATION = "release-upgrade"
 #: The override that allows an upgrade without a snapshot.
 NO_SNAPSHOT = "no-snapshot"
+#: The folder in a guest with the admin's repairs, which run between the installation and the reboot.
+REPAIRS = "/etc/nanny-ops/repairs.d"
 #: Default time limit in seconds, for the download and again for the installation.
 TIMEOUT = 4 * 3600
 #: Default hours for which the snapshot is kept: what a release breaks may show only when a weekly job runs.

@@ -9,7 +9,9 @@ from nanny_ops.lab.images.apt_repository import MOUNTED_AT, AptRepository
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.machine.packages.note import Notes
 from nanny_ops.machine.release.download import PLACE, REFUSES
+from nanny_ops.machine.release.upgrade import REPAIR_FAILED
 from nanny_ops.patch_scripts.assembled import release_script
+from nanny_ops.protocol.release_upgrade import REPAIRS
 from tests.integration.debian_root import Root
 
 pytestmark = pytest.mark.lxc
@@ -43,6 +45,10 @@ class Guest:
         assert code == 0, self.root.said
         return names
 
+    def prepare(self, name: str, commands: str, mode: int = 0o755) -> None:
+        self.root.write(f"{REPAIRS}/{name}", f"#!/bin/sh\n{commands}\n")
+        (self.root.path / REPAIRS.lstrip("/") / name).chmod(mode)
+
     def with_mariadb(self, result: str) -> None:
         self.root.write("/root/result", result)
         self.root.write("/usr/bin/systemctl", SYSTEMCTL)
@@ -54,6 +60,7 @@ def guest(root: Root) -> Guest:
     """Debian with pending updates, and the sources of its next release where the job puts them."""
     if 'VERSION_ID="12"' not in root.read("/usr/lib/os-release"):
         root.write("/usr/lib/os-release", 'ID=debian\nVERSION_ID="12"\n')
+    root.write("/tmp/kept", "")
     root.shell = ["sh"]
     root.write("/root/apt.sh", release_script().decode())
     root.write(SOURCES, root.read(SOURCES).replace("file:", "copy:"))
@@ -120,3 +127,50 @@ def test_mariadb_that_had_to_be_killed_ends_the_upgrade_with_the_old_sources(gue
     assert guest.run()[0] == 100
     assert "mariadb.service did not shut down cleanly" in guest.root.said
     assert NEXT not in guest.root.read(SOURCES)
+
+
+def needs(name: str, version: str = "1.1-1") -> Deb:
+    """Return a package that cannot be configured until the admin has written its new configuration."""
+    postinst = f"#!/bin/sh\n[ -e /etc/{name}.new ] || {{ echo 'Unknown setting' >&2; exit 1; }}\n"
+    return Deb(name, version, scripts={"postinst": postinst})
+
+
+def test_repairs_run_when_dpkg_stops_and_once_more_with_all_packages_in_place(guest: Guest) -> None:
+    guest.offer(needs("nanny-demo-lib", "3.0-1"))  # it stops the first step, which leaves nanny-demo-new to the second
+    guest.prepare("10-lib", "touch /etc/nanny-demo-lib.new")
+    guest.prepare("20-new", "echo run >>/root/runs; dpkg-query -W nanny-demo-new")
+    guest.prepare("30-old.disabled", "exit 1")
+    planned = guest.download()
+    code, changed, notes = guest.run("--no-refresh")
+    assert (code, changed, notes.interrupted) == (0, planned, None), guest.root.said
+    assert (guest.root.read("/root/runs"), guest.root.version("nanny-demo-web")) == ("run\nrun\n", "2.0-1")
+    assert "Prepared repairs have run: 10-lib, 20-new." in notes.notes
+
+
+def test_a_repair_that_fails_at_last_fails_the_upgrade_with_its_last_line(guest: Guest) -> None:
+    guest.prepare("venv", "echo 'No module named pip'; exit 3")
+    guest.download()
+    code, _, notes = guest.run()
+    assert (code, notes.interrupted) == (REPAIR_FAILED, None)
+    assert "the repair venv failed: it ended with exit code 3 (No module named pip)." in guest.root.said
+
+
+@pytest.mark.parametrize(("mode", "words"), [(0o644, "it is not executable"), (0o757, "another user than root")])
+def test_a_repair_that_cannot_run_refuses_the_download(guest: Guest, mode: int, words: str) -> None:
+    guest.prepare("mail", "true", mode)
+    assert guest.run("--download-only")[0] == REFUSES
+    assert f"the repair {REPAIRS}/mail cannot run: {words}" in guest.root.said
+
+
+def test_an_installation_is_resumed_after_a_repair_by_hand_and_reports_all_its_changes(guest: Guest) -> None:
+    guest.offer(needs("nanny-demo-lib", "3.0-1"), needs("nanny-demo-new"))
+    guest.prepare("useless", "echo run >>/root/runs")
+    planned = guest.download()
+    assert guest.run()[0] == 100
+    assert guest.root.read("/root/runs").count("run") <= 2  # no further round once nothing changes
+    guest.root.write("/etc/nanny-demo-lib.new", "")
+    code, _, notes = guest.run("--resume")
+    assert (code, notes.interrupted and "nanny-demo-new" in notes.interrupted.what) == (100, True), guest.root.said
+    guest.root.write("/etc/nanny-demo-new.new", "")
+    code, changed, notes = guest.run("--resume")
+    assert (code, changed, notes.interrupted) == (0, planned, None), guest.root.said

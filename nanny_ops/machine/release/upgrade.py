@@ -17,6 +17,9 @@ from nanny_ops.protocol.release_upgrade import ReleaseReport, ReleaseUpgrade
 #: How the script ends before its first change.
 _UNTOUCHED = ("blocked", "quarantined")
 HALF_DONE = "The upgrade stopped halfway, which leaves packages of both releases."
+#: The exit code of a script that has installed everything, when a prepared repair has failed.
+REPAIR_FAILED = 10
+NOT_REPAIRED = "The new release is installed, but a prepared repair has failed."
 
 
 class Upgrade(Workflow):
@@ -38,6 +41,8 @@ class Upgrade(Workflow):
         return super()._script()
 
     def _before_probes(self, run_result: RunResult) -> RunResult | None:
+        if run_result.done is not None and run_result.done.exit_code == REPAIR_FAILED:
+            return RunResult(Outcome.UNHEALTHY, NOT_REPAIRED)
         if run_result.outcome not in GOOD:
             is_untouched = run_result.done is not None and note.read(run_result.done.stdout).ended in _UNTOUCHED
             return None if is_untouched else RunResult(Outcome.UNHEALTHY, HALF_DONE)
