@@ -27,6 +27,8 @@ name_pattern='[a-z0-9][a-z0-9+.-]*'
 . "${0%/*}/apt_state.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_install.sh"
+. "${0%/*}/apt_release_libraries.sh"
+. "${0%/*}/apt_release_settings.sh"
 . "${0%/*}/apt_inventory.sh"
 . "${0%/*}/apt_release_repairs.sh"
 
@@ -99,6 +101,11 @@ pretend() { # plan
     rm -f "$work/pkgcache.bin"
 }
 
+# Print the excluded packages that a plan would change.
+held_back() { # plan
+    printf '%s\n' "$exclude" | awk -F '\t' "$awk_matches"'FILENAME == "-" { if ($0 != "") out[$0] = 1; next }
+        { name = $1; sub(/:.*/, "", name); for (entry in out) if (matches(name, entry) || matches($1, entry)) { print $1; next } }' - "$1" | head -n 20 | join ', '
+}
 # Plan a step, check what it needs, and download its packages.
 fetch_step() { # arguments for apt-get
     apt -s -o=APT::Get::allow-remove-essential=true "$@" >"$work/simulation" 2>"$work/errors" ||
@@ -106,8 +113,7 @@ fetch_step() { # arguments for apt-get
     simulated "$work/simulation" >"$work/plan"
     danger=$(guarded "$work/simulation")
     [ -z "$danger" ] || fail 9 "the upgrade would remove $danger."
-    excluded=$(printf '%s\n' "$exclude" | awk -F '\t' "$awk_matches"'FILENAME == "-" { if ($0 != "") out[$0] = 1; next }
-        { name = $1; sub(/:.*/, "", name); for (entry in out) if (matches(name, entry) || matches($1, entry)) { print $1; next } }' - "$work/plan" | head -n 20 | join ', ')
+    excluded=$(held_back "$work/plan")
     [ -z "$excluded" ] || fail 9 "the upgrade would change packages that are held back: $excluded. Remove their holds first."
     attempt --download-only "$@"
     [ "$code" -eq 0 ] || fail_refresh "the packages could not be downloaded$(describe_cause "$work/errors")."
@@ -139,6 +145,7 @@ download() {
     fetch_indexes new
     fetch_step upgrade --without-new-pkgs
     fetch_step dist-upgrade
+    fetch_defaults
     foreseen Version >"$work/after"
     case $(sed -n "s/^base-files$tab//p" "$work/after") in
         "$target" | "$target"[!0-9]*) ;;
@@ -158,6 +165,7 @@ policies() {
 }
 # Print what has changed so far, and exit.
 conclude() { # exit code, and the reason unless it is 0
+    drop_libraries
     known >"$work/known" || fail 100 "dpkg-query failed, so it is unknown which packages have changed${2:+; $2}"
     installed "$work/known" >"$work/after"
     beside | comm -13 "$work/beside-before" - | sed "s|^[^ ]* *$root||" | notes conffile path
@@ -218,6 +226,7 @@ install() {
         rm -f "$place/steps" "$place/switched"
         beside >"$work/beside-before"
         cp "$work/beside-before" "$work/before" "$place"
+        shipped_crontabs >"$place/crontabs"
     fi
     trap 'stopped=129' HUP
     trap 'stopped=130' INT
@@ -230,7 +239,10 @@ install() {
     fi
     use new
     install_step "Upgrading the packages that need no others" upgrade --without-new-pkgs
+    keep_libraries
     install_step "Upgrading all other packages" dist-upgrade
+    drop_libraries
+    adapt_settings
     [ "$(release VERSION_ID)" = "$target" ] || conclude 100 "apt-get has ended, but the system is Debian $(release VERSION_ID)."
     repair_last
     apt -s dist-upgrade >"$work/simulation" 2>/dev/null

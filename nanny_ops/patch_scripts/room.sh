@@ -56,8 +56,8 @@ lacking() { # plan: one clause for each shortage
     else
         lacks_room /usr "$2" 'the new files'
     fi
-    room_on /usr -i | while read -r left all place; do
-        if [ "$all" -gt 0 ] && [ "$left" -lt "$3" ]; then echo "$place has $left inodes left, but about $3 are required for the new files"; fi
+    room_on /usr -i | while read -r left all mounted_on; do
+        if [ "$all" -gt 0 ] && [ "$left" -lt "$3" ]; then echo "$mounted_on has $left inodes left, but about $3 are required for the new files"; fi
     done
     if in_container; then return; fi
     if [ "$4" -gt 0 ]; then
