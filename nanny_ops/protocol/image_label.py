@@ -71,6 +71,12 @@ def version(text: str) -> str:
     return text if is_word and re.search(r"[0-9]", text) else ""
 
 
+def fits_tag(name: ImageName | None, text: str) -> bool:
+    """Return whether a version can be that of a tag: 22.04 is no version of ``mongo:7``."""
+    tagged = re.match(r"v?([0-9]+)(?![0-9A-Za-z])", name.tag) if name else None
+    return tagged is None or tagged[1] in re.findall(r"[0-9]+", text)
+
+
 def link(text: str) -> str:
     """Return a text if it can be shown as a link, else nothing."""
     return text if len(text) <= MAX_LINK and _LINK.fullmatch(text) else ""
@@ -90,14 +96,11 @@ def _notes_url(source: str) -> str:
 
 
 def _is_version_of_base(name: ImageName, text: str, labels: Mapping[str, str]) -> bool:
-    numbers = re.findall(r"[0-9]+", text)
-    if (tagged := re.match(r"v?([0-9]+)(?![0-9A-Za-z])", name.tag)) and tagged[1] in numbers:
-        return False
-    if labels.get(_BASE, "").partition("@")[0].rpartition(":")[2] == text:
+    if not fits_tag(name, text) or labels.get(_BASE, "").partition("@")[0].rpartition(":")[2] == text:
         return True
     titles = {word for key in _TITLES for word in _words(labels.get(key, ""))}
     bases = titles & _BASES.keys() - _words(name.path.rpartition("/")[2])
-    return bool(tagged) or any(re.fullmatch(_BASES[base], text) for base in bases)
+    return any(re.fullmatch(_BASES[base], text) for base in bases)
 
 
 def _is_source_of_base(name: ImageName, source: str) -> bool:

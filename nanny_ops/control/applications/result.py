@@ -39,7 +39,7 @@ def remember(tx: Tx, status: Upkeep, order_id: str, plan: ImagePlan, report: Pat
 def recounted(tx: Tx, status: Upkeep, now: datetime, asked: Collection[str] = ()) -> Upkeep:
     """Return a patch status with its images counted anew, and due for a check if the guest has to ask a registry."""
     guest = Guest.of(tx, status)
-    image_store.use(tx, status.team_id, guest.digests_to_ask(), now)
+    image_store.use(tx, status.team_id, guest.questions(), now)
     unasked = {service.image for service in guest.for_guest() if not (service.newest or service.problem)}
     is_due = bool(unasked.difference(asked)) and not guest.known.applications.problem
     counts = guest.counts()

@@ -22,7 +22,7 @@ MAX_SEEN = 30
 
 @dataclass(frozen=True, kw_only=True)
 class Answer:
-    """What a registry has told the control plane: a digest, or the problem."""
+    """What a registry has told the control plane on a question, or the problem."""
 
     digest: str = ""
     #: Whether the digest names a list of images for several platforms.
@@ -30,11 +30,22 @@ class Answer:
     problem: str = ""
     #: Whether a guest may get an answer where the control plane got none: by its login, or in its own network.
     is_for_guests: bool = False
+    #: Whether the problem may have passed soon.
+    is_temporary: bool = False
+    #: For the digest of an index: the manifest of each platform, such as ``linux/arm64/v8``.
+    manifests: dict[str, str] = field(default_factory=dict)
+    #: For the digest of a manifest: the digest of its configuration, and what the labels in that say.
+    config: str = ""
+    version: str = ""
+    notes_url: str = ""
+    #: For newer versions: the newest tag with the same major version, and that with a higher one.
+    newer_tag: str = ""
+    newer_major_tag: str = ""
 
 
 @dataclass(frozen=True)
 class Tag:
-    """A tag, or a digest in the form ``repository@digest``."""
+    """A tag, or another question of :mod:`nanny_ops.control.applications.question`."""
 
     #: None while the registry was not asked.
     answer: Answer | None = None

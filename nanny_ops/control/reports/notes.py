@@ -20,6 +20,10 @@ SENTENCES = {
     "rechecked": "Its services were checked again before this report.",
     "not_rechecked": "Its services were not checked again before this report.",
     "images": "New images: {names}.",
+    # The same images with their versions, which is said in place of their bare names.
+    "image_versions": "New images: {names}.",
+    # A full stop would become a part of the last link.
+    "release_notes": "Release notes: {names}",
     "restarted": "Restarted {names}.",
     "to_restart": "Restart required: {names}.",
     "changed": "Also noticed: {names}.",
@@ -49,8 +53,11 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
     if report.watch is not None and report.watch.result == "healthy":
         facts["checked"] = []
         facts |= {} if rechecked is None else {"rechecked" if rechecked else "not_rechecked": []}
+    new = [item for item in report.images if not item.why]
     named = {
         "images": _images(report, ""),
+        "image_versions": sorted({item.headline() for item in new}) if any(item.change() for item in new) else [],
+        "release_notes": sorted({item.link for item in new if item.link}),
         "images_held": _images(report, "exception", "suspect"),
         "too_new": _images(report, "too_new"),
         "restarted": list(report.restarted),
@@ -75,6 +82,8 @@ def sentences(facts: Mapping[str, Sequence[str]]) -> list[str]:
     """Return the sentence of each fact."""
     found = []
     for kind, names in facts.items():
+        if kind == "images" and "image_versions" in facts:
+            continue
         listed, files = first_of(names, NAMED), counted(len(names), "new configuration file")
         found.append(SENTENCES[kind].format(names=listed, files=files, of=listed and f" of {listed}"))
     return found

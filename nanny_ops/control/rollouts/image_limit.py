@@ -42,7 +42,8 @@ def _old_enough(guest: Guest, before: datetime) -> dict[str, str]:
     for service in guest.known.tracked:
         seen = guest.tags.get(service.image, Tag()).seen
         latest = list(reversed(list(seen)))
-        running = next((place for place, digest in enumerate(latest) if digest in service.digests), len(latest))
+        runs = guest.repository(service).runs
+        running = next((place for place, digest in enumerate(latest) if runs(digest)), len(latest))
         newer = latest[:running]
         if aged := [digest for digest in newer if seen[digest] <= before]:
             found[service.image] = aged[0]

@@ -10,7 +10,7 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import IO
 
 import httpx
@@ -130,29 +130,54 @@ async def download(
         return {asked: value for asked, value in given.items() if value and value.isascii()}
 
 
-async def head(url: str, headers: Mapping[str, str], *, network: Network = NETWORK) -> tuple[int, Mapping[str, str]]:
-    """Return the status and the headers of the response to HEAD. Raises as :func:`fetch`, but not for a status."""
-    async with _get(url, headers, network, "HEAD") as (response, _):
-        return response.status_code, response.headers
+@dataclass(frozen=True)
+class Response:
+    """The response to one request; only a successful one has a body."""
+
+    url: str
+    status: int
+    headers: Mapping[str, str]
+    body: bytes = b""
+    #: The checked URL to which it redirects, if it does.
+    redirect: str = ""
+
+
+async def request(
+    method: str, url: str, headers: Mapping[str, str], *, cap: int, network: Network = NETWORK
+) -> Response:
+    """Make one request, and follow no redirect. Raises as :func:`fetch`, but not for a status."""
+    target = httpx.URL(check_url(url))
+    async with (
+        _client(target.host, network) as client,
+        aclosing(await _send(client, method, target, network, headers)) as response,
+    ):
+        found = Response(str(target), response.status_code, response.headers)
+        if response.has_redirect_location:
+            return replace(found, redirect=str(_following(target, response)))
+        if method == "HEAD" or not response.is_success:
+            return found
+        return replace(found, body=b"".join([chunk async for chunk in _chunks(response, target.host, cap)]))
 
 
 @asynccontextmanager
-async def _get(
-    url: str, headers: Mapping[str, str], network: Network, method: str = "GET"
-) -> AsyncIterator[tuple[httpx.Response, str]]:
+async def _get(url: str, headers: Mapping[str, str], network: Network) -> AsyncIterator[tuple[httpx.Response, str]]:
     """Yield the response after all redirects, and its host."""
     target = httpx.URL(check_url(url))
     async with _client(target.host, network) as client:
         for _ in range(MAX_REDIRECTS + 1):
-            async with aclosing(await _send(client, method, target, network, headers)) as response:
+            async with aclosing(await _send(client, "GET", target, network, headers)) as response:
                 if not response.has_redirect_location:
                     yield response, target.host
                     return
-            following = httpx.URL(check_url(str(target.join(response.headers["location"]))))
-            if (target.scheme, following.scheme) == ("https", "http"):
-                raise ServiceFailed(f"{target.host} redirects from HTTPS to HTTP; give the final URL.")
-            target = following
+            target = _following(target, response)
     raise ServiceFailed(f"{target.host} redirects more than {MAX_REDIRECTS} times; give the final URL.")
+
+
+def _following(target: httpx.URL, redirect: httpx.Response) -> httpx.URL:
+    following = httpx.URL(check_url(str(target.join(redirect.headers["location"]))))
+    if (target.scheme, following.scheme) == ("https", "http"):
+        raise ServiceFailed(f"{target.host} redirects from HTTPS to HTTP; give the final URL.")
+    return following
 
 
 async def post(url: str, body: bytes, headers: Mapping[str, str], *, network: Network = NETWORK) -> None:

@@ -23,6 +23,7 @@ from tests.support.docker_lab import READY, DockerGuest
 from tests.support.next_version import next_version
 
 COMPOSE = f"services:\n  web: {{image: '{ADDRESS}/app', network_mode: none}}\n"
+VERSION = "org.opencontainers.image.version"
 #: A repository without updates; a check of a guest that has none is only partly done.
 REPOSITORY = r"""mkdir /srv/apt; cd /srv/apt
 printf 'Package: unused\nVersion: 1\nArchitecture: all\nFilename: ./unused.deb\nSize: 1\n\n' >Packages
@@ -78,14 +79,14 @@ def until(condition: Callable[[], bool]) -> None:
 
 def play(opened: AskingSite, guests: list[DockerGuest]) -> dict[str, Any]:
     registry, chosen = guests[0].registry, [word for guest in guests for word in ("--vmid", str(guest.vmid))]
-    registry.push("app:latest", "echo one; exec sleep 9999", other_platform="x")
+    registry.push("app:latest", "echo one; exec sleep 9999", other_platform="x", Labels={VERSION: "1.0"})
     for guest in guests:
         guest.sh(f"{REPOSITORY}; {READY}")
         guest.up("shop", COMPOSE)
         opened.await_report(guest.vmid)
-    second = registry.push("app:latest", "echo two; exec sleep 9999", other_platform="x")
+    second = registry.push("app:latest", "echo two; exec sleep 9999", other_platform="x", Labels={VERSION: "2.0"})
     opened.read("patch", "run", *chosen, "--wait")
-    until(lambda: "unchecked" not in {row["state"] for row in opened.read("image", "list")})
+    until(lambda: all(row["newest_version"] for row in opened.read("image", "list")))
     seen = {"second": second, "before": opened.read("image", "list")}
     rings = ["--ring", f"name={opened.lab.cluster.guests[guests[0].vmid].name}", "--versions", "tested"]
     rollout = opened.read("rollout", "start", *chosen, *rings, "--apply", "--protect", "require-snapshot", "--images")

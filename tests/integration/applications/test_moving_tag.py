@@ -39,7 +39,8 @@ def seen() -> dict[str, Any]:
 def test_a_check_finds_the_update_of_both_guests_with_one_head_request_for_the_tag(seen: dict[str, Any]) -> None:
     assert [(row["state"], row["newest"]) for row in seen["before"]] == [("pending", seen["second"])] * 2
     requests = re.findall(r'"(\w+) /v2/app/manifests/(\w+)', seen["requests"])
-    assert sorted(requests) == [("HEAD", "latest"), ("HEAD", "sha256")]
+    assert [method for method, reference in requests if reference == "latest"] == ["HEAD"]
+    assert [(row["version"], row["newest_version"]) for row in seen["before"]] == [("1.0", "2.0")] * 2
 
 
 def test_a_tag_that_moves_after_the_canary_does_not_reach_the_next_ring(seen: dict[str, Any]) -> None:

@@ -10,7 +10,7 @@ from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show, warn
-from nanny_ops.protocol.views.image import ImageState
+from nanny_ops.protocol.views.image import ImageRow, ImageState
 
 app = Noun("Container images of guests, and their updates.", cls=with_default("list"), no_args_is_help=False)
 COLUMNS: dict[str, Column] = {
@@ -19,7 +19,10 @@ COLUMNS: dict[str, Column] = {
     "service": Extra("service"),  # or a narrow window has no room for the state
     "image": "image",
     "state": "state",
+    "version": "versions",
+    "newer tags": "newer_tags",
     "first seen": Extra(("first_seen_at", age)),
+    "release notes": Extra("notes_url"),
     "why": "remark",
 }
 
@@ -35,14 +38,16 @@ def list_images(
     with connect() as client:
         guest_id = str(pick(client.inventory("guests", ALL), guest, GUEST_NAMES, "guest")["id"]) if guest else ""
         found = client.images(limit, guest_id=guest_id, state=state)
-    rows = [
-        asdict(row) | ({} if as_json else {"who": f"{row.vmid} {row.name}", "remark": row.remark()}) for row in found
-    ]
-    show(rows, COLUMNS, as_json=as_json)
+    show([asdict(row) | ({} if as_json else _in_words(row)) for row in found], COLUMNS, as_json=as_json)
     if not (as_json or found or state):
         warn("Only a check of a guest finds its containers; 'nanny-ops updates' shows when each guest had its last.")
     if not as_json and any(row.state == "unchecked" for row in found):
         warn("No registry was asked for the unchecked images. An admin switches that on with 'nanny-ops image enable'.")
+
+
+def _in_words(row: ImageRow) -> dict[str, str]:
+    words = {"versions": row.versions(), "newer_tags": row.newer_tags(), "remark": row.remark()}
+    return {"who": f"{row.vmid} {row.name}", **words}
 
 
 @app.command()

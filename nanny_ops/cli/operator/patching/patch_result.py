@@ -114,7 +114,8 @@ def _changes(order: PatchOperation) -> Iterator[str]:
     if report.rehearsal is not None and report.rehearsal.result == "passed":
         yield report.rehearsal.summary()
     named = {
-        "New images": sorted({item.image for item in report.images if not item.why}),
+        "New images": sorted({item.headline() for item in report.images if not item.why}),
+        "Release notes": sorted({item.link for item in report.images if item.link and not item.why}),
         "Restarted": report.restarted,
         "Since the patch": report.changed_services(lost=False),
         "New configuration files to merge": [] if order.release_upgrade else report.conffiles,

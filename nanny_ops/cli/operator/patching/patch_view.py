@@ -25,7 +25,14 @@ from nanny_ops.protocol.watch import END
 
 PACKAGES = {"package": "name", "from": "old_version", "to": "version", "action": "action", "security": "security"}
 DIFFERENCE_COLUMNS = {"package": "name", "shown": "shown", "done": "done", "why": "why", "because": "reason"}
-IMAGE_COLUMNS = {"project": "project", "service": "service", "image": "image", "result": "result", "because": "reason"}
+IMAGE_COLUMNS = {
+    "project": "project",
+    "service": "service",
+    "image": "image",
+    "result": "result",
+    "release notes": "link",
+    "because": "reason",
+}
 SKIPPED_COLUMNS = {
     "package": "name",
     "installed": "old_version",
@@ -85,7 +92,10 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         show(packages, PACKAGES, as_json=False, title=_title(operation))
     if (report := operation.report) is not None and report.images:
         print()
-        rows = [asdict(item) | {"result": item.describe(rolled_back=report.rolled_back)} for item in report.images]
+        rows = [
+            asdict(item) | {"result": item.describe(rolled_back=report.rolled_back), "link": item.link}
+            for item in report.images
+        ]
         show(rows, IMAGE_COLUMNS, as_json=False, title="Container images")
     if report is not None:
         _show_evidence(report.evidence)

@@ -40,8 +40,10 @@ class Site:
         self.sim, self.runs, self.newest, self.bad = sim, dict.fromkeys(names, ONE), TWO, ""
         self.with_packages: set[str] = set()
         self.problem = ""
-        #: Further fields of each project.
+        #: Further fields of each project, of its service, and of an update of that.
         self.project: dict[str, Any] = {}
+        self.service: dict[str, Any] = {}
+        self.update: dict[str, Any] = {}
         self.settings = Settings(image_checks="on", image_registries="http://images.test")
         self.requests: list[httpx.Request] = []
         self.respond: Callable[[httpx.Request], httpx.Response] = self._publicly
@@ -82,8 +84,7 @@ class Site:
             return self.respond(request)
 
         network = Network(resolve, httpx.MockTransport(answer))
-        for _ in range(2):  # the second round asks about the running digests
-            asyncio.run(Refresher(self.sim.database, self.settings, lambda: self.sim.now, network).tick())
+        asyncio.run(Refresher(self.sim.database, self.settings, lambda: self.sim.now, network).tick())
 
     def patch(self, **fields: Any) -> str:
         key = self.sim.start(**{"policy": IMAGES} | fields)
@@ -110,7 +111,9 @@ class Site:
             return Applications(problem=self.problem)
         digest, newest = self.runs[name], self.newest if APP in plan.ask else ""
         service = Service(name="web", image=APP, image_id=image_id(digest), digests=[digest], newest=newest)
-        return Applications(projects=[Project(name="shop", services=[service], **self.project)])
+        return Applications(
+            projects=[Project(name="shop", services=[replace(service, **self.service)], **self.project)]
+        )
 
     def _update(self, job: Job, plan: ImagePlan) -> tuple[PatchReport, str]:
         name = job.machine.name
@@ -120,6 +123,7 @@ class Site:
         why = why or ("current" if digest == self.runs[name] else "suspect" if plan.is_suspect(APP, [digest]) else "")
         old = image_id(self.runs[name])
         update = ImageUpdate(project="shop", service="web", image=APP, why=why, digest=digest, old_image_id=old)
+        update = replace(update, **self.update)
         if why:
             return PatchReport(images=[update]), "nothing_to_do"
         snapshot = Protection(kind="snapshot", name=f"nanny-{job.order.id[-8:]}", made_at=stamp(job.start))

@@ -23,6 +23,7 @@ from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support.operator_client import PASSWORD, sign_in_as, submit
 from tests.support.tree import ROOT
+from tests.unit.control.applications.distribution import Distribution
 from tests.unit.control.applications.site import APP, IMAGES, ONE, TWO, Site
 
 GUEST = "/console/guests/guest-110"
@@ -64,6 +65,10 @@ def run(line: str) -> str:
     done = CliRunner().invoke(app, shlex.split(line, comments=True)[1:], prog_name="nanny-ops")
     assert done.exit_code == 0, (line, done.output, done.exception)
     return done.output
+
+
+def words(line: str) -> str:
+    return " ".join(run(line).split())
 
 
 def test_the_commands_of_the_manual_list_update_schedule_and_hold(site: Site, fleet: TestClient) -> None:
@@ -116,6 +121,24 @@ def test_the_console_shows_images_as_text_and_updates_them(site: Site, fleet: Te
         site.sim.run(300)
         assert site.runs == {"shop": digest}
     assert "updated to 222222222222" in console.get(f"/console/orders/{site.sim.jobs[-1].order.id}").text
+
+
+def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(site: Site, fleet: TestClient) -> None:
+    site.respond = served = Distribution()
+    site.runs["shop"], site.newest = served.push(amd64="1.0"), served.push(amd64="1.1")
+    notes, console = "https://github.com/shop/app/releases", sign_in_as(fleet, "operator")
+    site.service, site.update = {"version": "1.0"}, {"old_version": "1.0", "version": "1.1", "notes_url": notes}
+    check(site)
+    assert re.search(rf"pending +1.0 -> 1.1 .* {notes}", run("nanny-ops image list"))
+    page = console.get(GUEST).text
+    assert ("1.0 -&gt; 1.1" in page, f'href="{notes}"' in page) == (True, True)
+    key = roll_out(site, IMAGES)
+    assert f"New images: {APP} (1.0 to 1.1). Release notes: {notes}" in words(f"nanny-ops report {key}")
+    order_id = site.sim.jobs[-1].order.id
+    page = console.get(f"/console/orders/{order_id}").text
+    assert ("updated from 1.0 to 1.1" in page, f'href="{notes}"' in page) == (True, True)
+    site.runs["shop"] = ONE
+    assert f"New images: {APP} (1.0 to 1.1) Release notes: {notes}" in words("nanny-ops patch shop --images --yes")
 
 
 def test_another_team_sees_no_images(site: Site, fleet: TestClient) -> None:

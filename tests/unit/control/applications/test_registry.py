@@ -1,15 +1,16 @@
 """Tokens, and the addresses that a guest's image may not lead to. Resolver and transport are fakes."""
 
 import asyncio
+from collections.abc import Callable
 
 import httpx
 import pytest
 
-from nanny_ops.control.applications import registry
+from nanny_ops.control.applications import question, registry
+from nanny_ops.control.applications.connection import bearer_challenge
 from nanny_ops.control.applications.store import Answer
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support import outbound
-from nanny_ops.protocol import image_name
 from tests.unit.control.applications.site import INDEX, ONE
 
 FOUND = httpx.Response(200, headers={"docker-content-digest": ONE, "content-type": INDEX})
@@ -32,9 +33,14 @@ def ask(image: str, *responses: httpx.Response) -> tuple[Answer, list[httpx.Requ
         seen.append(request)
         return responses[len(seen) - 1]
 
-    name = image_name.parse(image)
-    assert name is not None
-    return asyncio.run(registry.ask(name, Settings(), outbound.Network(resolve, httpx.MockTransport(answer)))), seen
+    asked = registry.Round(Settings(), outbound.Network(resolve, httpx.MockTransport(answer)))
+    return asyncio.run(asked.ask(parsed(image))), seen
+
+
+def parsed(image: str) -> question.Question:
+    found = question.parse(image)
+    assert found is not None
+    return found
 
 
 def challenge(realm: str) -> httpx.Response:
@@ -70,3 +76,86 @@ def test_a_registry_at_a_private_address_is_left_to_the_guest(image: str) -> Non
 def test_a_public_registry_cannot_send_the_control_plane_to_a_private_address(response: httpx.Response) -> None:
     answer, seen = ask("public.test/app", response)
     assert (len(seen), answer.digest, bool(answer.problem)) == (1, "", True)
+
+
+@pytest.mark.parametrize(
+    "header",
+    [
+        'Bearer realm="https://a.test/t",service="hub",scope="repository:a:pull,push", Basic realm="Gitea"',
+        'Basic realm="a, Bearer realm=b", bearer Realm="https://a.test/t", service=hub, scope="repository:a:pull,push"',
+    ],
+)
+def test_the_bearer_challenge_is_found_beside_another(header: str) -> None:
+    assert bearer_challenge(header) == {
+        "realm": "https://a.test/t",
+        "service": "hub",
+        "scope": "repository:a:pull,push",
+    }
+
+
+@pytest.mark.usefixtures("one_public_address")
+def test_after_a_redirect_the_token_has_the_scope_of_the_challenge_and_goes_only_to_its_host() -> None:
+    header = 'Bearer realm="https://auth.public.test/token",scope="repository:moved/app:pull"'
+    answer, seen = ask(
+        "public.test/app",
+        httpx.Response(302, headers={"location": "https://real.public.test/v2/moved/app/manifests/latest"}),
+        httpx.Response(401, headers=[("www-authenticate", header), ("www-authenticate", 'Basic realm="Registry"')]),
+        httpx.Response(200, json={"access_token": "anonymous"}),
+        httpx.Response(307, headers={"location": "https://cache.public.test/manifest"}),
+        FOUND,
+    )
+    assert (answer.digest, dict(seen[2].url.params)) == (ONE, {"scope": "repository:moved/app:pull"})
+    assert [(request.headers["host"], "authorization" in request.headers) for request in seen[3:]] == [
+        ("real.public.test", True),
+        ("cache.public.test", False),
+    ]
+
+
+@pytest.mark.usefixtures("one_public_address")
+def test_a_token_that_is_refused_is_not_fetched_again() -> None:
+    refusal = challenge("https://auth.public.test/token")
+    answer, seen = ask("public.test/app", refusal, httpx.Response(200, json={"token": "anonymous"}), refusal)
+    assert (len(seen), answer.is_for_guests, "without a login" in answer.problem) == (3, True, True)
+
+
+def ask_for_three(registry_name: str, respond: Callable[[httpx.Request], httpx.Response]) -> list[Answer]:
+    async def resolve(_host: str) -> list[str]:
+        return [PUBLIC]
+
+    async def ask_all() -> list[Answer]:
+        asked = registry.Round(Settings(), outbound.Network(resolve, httpx.MockTransport(respond)))
+        return [await asked.ask(parsed(f"{registry_name}/team/{name}")) for name in "abc"]
+
+    return asyncio.run(ask_all())
+
+
+@pytest.mark.usefixtures("one_public_address")
+@pytest.mark.parametrize("fault", [412, 400, 500, httpx.ReadTimeout("slow"), httpx.ConnectError("refused")])
+def test_the_error_of_one_image_is_not_given_to_the_others(fault: int | Exception) -> None:
+    def respond(request: httpx.Request) -> httpx.Response:
+        if "/team/a/" not in request.url.path:
+            return httpx.Response(200, headers=FOUND.headers)
+        if isinstance(fault, Exception):
+            raise fault
+        return httpx.Response(fault)
+
+    assert [answer.digest for answer in ask_for_three("public.test", respond)] == ["", ONE, ONE]
+
+
+@pytest.mark.usefixtures("one_public_address")
+@pytest.mark.parametrize("registry_name", ["public.test", "docker.io"])
+@pytest.mark.parametrize("fault", [httpx.ConnectTimeout("dropped"), httpx.ConnectError("refused"), None])
+def test_a_registry_that_is_silent_or_limits_the_rate_is_left_alone(
+    registry_name: str, fault: Exception | None
+) -> None:
+    seen = []
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        seen.append(request.url.path)
+        if fault is None:
+            return httpx.Response(429)
+        raise fault
+
+    answers = ask_for_three(registry_name, respond)
+    assert {(answer.is_for_guests, answer.is_temporary) for answer in answers} == {(fault is not None, True)}
+    assert [path for path in seen if path != "/v2/"] == ["/v2/team/a/manifests/latest"]
