@@ -39,6 +39,17 @@ class Repository:
         digests = [*self.service.digests, newest, self.manifest_of(newest)]
         yield from (question.on_content(self.service.image, one) for one in digests if image_name.DIGEST.fullmatch(one))
 
+    def earlier(self) -> Iterator[str]:
+        """Yield the questions on the digests that the tag had; their stored answers are read, but none is asked."""
+        if self.tagged and self.tagged.digest not in self.service.digests:
+            yield from (question.on_content(self.service.image, digest) for digest in self._seen())
+
+    def aliases(self, digest: str) -> set[str]:
+        """Return a digest, and those of the tag that are known to have the same image for the service's platform."""
+        if not (self.service.platform and (manifest := self.manifest_of(digest))):
+            return {digest}
+        return {digest, manifest, *(other for other in self._seen() if self.manifest_of(other) == manifest)}
+
     def content(self, digest: str) -> Answer:
         """Return what a digest names, as far as it is known."""
         return self.tags.get(question.on_content(self.service.image, digest), Tag()).answer or Answer()
@@ -77,6 +88,9 @@ class Repository:
         if self.runs(answer.digest) or (self.service.platform and self.manifest_of(answer.digest)):
             return False
         return all(own.digest and not own.is_index for own in map(self.content, self.service.digests))
+
+    def _seen(self) -> list[str]:
+        return list(self.tags.get(self.service.image, Tag()).seen)
 
     def _fitting(self, index: Answer) -> list[str]:
         """Return the manifests for the service's platform; an image and its index need not both name the variant."""

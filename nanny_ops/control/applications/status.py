@@ -63,7 +63,8 @@ class Guest:
         while status and wanted:  # an answer names the digests of further ones
             guest = cls(guest.known, {**guest.tags, **image_store.tags(tx, status.team_id, wanted)})
             asked |= wanted
-            wanted = guest.questions() - asked
+            earlier = {text for service in guest.known.tracked for text in guest.repository(service).earlier()}
+            wanted = (guest.questions() | earlier) - asked
         return guest
 
     def repository(self, service: Service) -> Repository:

@@ -80,7 +80,7 @@ def forecast(
         why, digest = plan.choose(project, service)
         if not status.may_have_update or why == "current":
             continue
-        if not why and plan.is_suspect(service.image, [digest or status.newest]):
+        if not why and plan.is_suspect(service.image, guest.repository(service).aliases(digest or status.newest)):
             why = "suspect"
         yield PlannedImage(
             project=project.name,

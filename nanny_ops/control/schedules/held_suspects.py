@@ -83,7 +83,9 @@ def _selects(terms: PatchTerms, row: package_store.Package) -> bool:
 
 def _offered_images(tx: Tx, place: Place, suspects: Collection[Version]) -> Iterator[Version]:
     """Yield the suspect digests that a guest's images would get; where the newest is unknown, it may be any."""
-    for _, _, image in Guest.of(tx, patch_status_store.find(tx, *place)).services():
+    guest = Guest.of(tx, patch_status_store.find(tx, *place))
+    for _, service, image in guest.services():
+        offered = guest.repository(service).aliases(image.newest)
         for name, digest in suspects:
-            if image.may_have_update and name == as_package(image.image) and image.newest in ("", digest):
+            if image.may_have_update and name == as_package(image.image) and (not image.newest or digest in offered):
                 yield name, digest

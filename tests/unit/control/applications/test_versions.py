@@ -6,6 +6,7 @@ import pytest
 from nanny_ops.control.applications import registry
 from tests.unit.control.applications.distribution import Distribution
 from tests.unit.control.applications.site import ONE, Site
+from tests.unit.control.applications.test_updates import plan_of
 from tests.unit.control.rollouts.site import codes
 
 NOTES = "https://github.com/shop/app/releases"
@@ -60,6 +61,19 @@ def test_the_usual_platform_does_not_hide_the_update_of_another(
     served.push(amd64="1.0", arm64="1.1")
     site.check()
     assert site.images()["db"].state == "pending"
+
+
+def test_a_suspect_is_still_forecast_as_left_after_a_push_for_another_platform(
+    site: Site, served: Distribution
+) -> None:
+    site.newest = site.bad = served.push(amd64="1.1", arm64="1.0")
+    site.check()
+    site.patch(after_failure="continue")
+    served.push(amd64="1.1", arm64="1.1")
+    site.wait(6)
+    site.check()
+    targets = [target for ring in plan_of(site, after_failure="continue").rings for target in ring.targets]
+    assert [item.why for target in targets for item in target.images] == ["suspect"]
 
 
 def test_a_tag_that_has_no_image_for_the_platform_yet_is_unknown(site: Site, served: Distribution) -> None:
