@@ -13,6 +13,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -32,6 +33,9 @@ pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1200)]
 ENVIRON = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
 DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "48700"]
 GOLDEN = ROOT / "tests/golden/cli"
+WRITES = os.environ.get("NANNY_GOLDEN") == "write"
+#: Seconds after the demo's story by which the agents have reported, and the control plane has renewed its findings.
+LAST_REPORT = 120
 #: The everyday commands, by the name of their golden file.
 KEPT = {
     "status": "status",
@@ -130,8 +134,14 @@ def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str
 
 @pytest.fixture(scope="module")
 def morning(demo: Demo) -> dict[str, Printed]:
-    """What the everyday commands print before anything is changed."""
-    return {name: demo.call(line) for name, line in KEPT.items()}
+    """What the everyday commands print before anything is changed, once the agents have reported the night."""
+    printed, deadline = {}, time.monotonic() + (0 if WRITES else LAST_REPORT)
+    for name, line in KEPT.items():
+        printed[name] = demo.call(line)
+        while time.monotonic() < deadline and printed[name].kept() != (GOLDEN / f"{name}.txt").read_text():
+            time.sleep(5)
+            printed[name] = demo.call(line)
+    return printed
 
 
 @pytest.fixture(scope="module")
@@ -161,7 +171,7 @@ def test_the_demo_tells_its_story_in_two_screens_with_the_login_first(demo: Demo
 def test_an_everyday_command_prints_what_is_kept(morning: dict[str, Printed], name: str) -> None:
     golden, printed = GOLDEN / f"{name}.txt", morning[name]
     assert (printed.code, printed.flaws()) == (0, []), printed
-    if os.environ.get("NANNY_GOLDEN") == "write":
+    if WRITES:
         golden.write_text(printed.kept())
     assert printed.kept() == golden.read_text()
 
