@@ -8,7 +8,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.order import Order, OrderResult
-from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.plural import counted, first_of
 
 #: Seconds that a check may take; it downloads the indexes of the next release.
 TIMEOUT = 1800
@@ -19,7 +19,8 @@ Word = Annotated[str, MaxLen(64)]
 Text = Annotated[str, MaxLen(MAX_TEXT)]
 Count = Annotated[int, Ge(0), Le(2**53)]
 Level = Literal["blocker", "unknown", "attention"]
-#: ``current``: no newer release is known. ``unsupported``: nothing is known about the releases of this system.
+#: ``ready``: no obstacle is known. ``current``: no newer release is known. ``unsupported``: nothing is known about the
+#: releases of this system.
 State = Literal["blocked", "unknown", "attention", "ready", "current", "unsupported"]
 
 #: The name of each check, by which an upgrade overrides it, and what it finds. Names never change.
@@ -40,11 +41,20 @@ CHECKS = {
     "signing-key": "The new apt rejects the key of a repository.",
     "plan": "apt finds no way to the new release, or could not be asked.",
     "disk-space": "There is not enough disk space.",
+    "vendor-packages": "The new suite of a vendor lacks packages that are installed from its old one.",
+    "new-servers": "apt would install and start servers that the guest does not have.",
+    "configuration": "A program of the new release rejects the configuration that the old one accepts.",
+    "web-application": "A web application from Debian may need an update of its database.",
     "removals": "apt would remove packages that were installed on purpose.",
     "php": "PHP changes its version, and the settings of the old one do not apply to it.",
     "php-socket": "A web server names the socket of the PHP version that is removed.",
     "postgresql": "The data stays with the old version of PostgreSQL, which gets no further fixes.",
     "python-venv": "Virtual environments of the old Python lose their modules.",
+    "modules": "What pip, gem, Bundler, cpan or pecl have installed for the old interpreter is lost.",
+    "time-zone": "A setting names a time zone that has left the package tzdata.",
+    "slapd": "slapd has ciphers in the words of GnuTLS, which it no longer uses.",
+    "bacula": "The catalog of Bacula needs a long update.",
+    "strongswan": "The old daemon of strongSwan may be removed as unneeded.",
     "mariadb": "The new MariaDB cannot recover from a crash of the old one.",
     "dovecot": "Dovecot 2.4 cannot read the old configuration.",
     "rabbitmq": "RabbitMQ has no upgrade path.",
@@ -53,7 +63,8 @@ CHECKS = {
     "sysctl": "/etc/sysctl.conf is no longer read.",
     "tmp": "The folder /tmp becomes a tmpfs, which hides the files that are there.",
     "boot-space": "A separate /boot is too small.",
-    "cryptsetup": "Encrypted disks need the package systemd-cryptsetup.",
+    "grub-disk": "The disk on which grub-pc installs itself is missing, or none is recorded.",
+    "cryptsetup": "Encrypted disks need the package systemd-cryptsetup, or plain ones their cipher in /etc/crypttab.",
     "interface-names": "Network interfaces may get other names.",
     "pending-updates": "Ubuntu's upgrade refuses to start while updates or a reboot are pending.",
     "release-upgrader": "Ubuntu's do-release-upgrade is missing or turned off.",
@@ -75,6 +86,16 @@ class Check:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ServiceTrial:
+    """What the new release's own program says of the configuration of a service."""
+
+    service: Annotated[str, MaxLen(255)]
+    result: Literal["passed", "failed", "not_checked"]
+    #: The program's words if it has failed, or why it was not checked.
+    detail: Text = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ReadinessReport:
     """The result of checking one guest or host."""
 
@@ -91,6 +112,8 @@ class ReadinessReport:
     #: How many packages apt would install or upgrade, and their size; 0 if no upgrade was simulated.
     packages: Count = 0
     download_bytes: Count = 0
+    #: One for each service that runs, and for each with a test that starts at boot.
+    trials: Annotated[list[ServiceTrial], MaxLen(MAX_CHECKS)] = field(default_factory=list)
 
     def refusals(self, overrides: Collection[str] = ()) -> list[Check]:
         """Return the checks that refuse an upgrade: blockers and unknown ones, unless they are overridden by name."""
@@ -109,24 +132,43 @@ class ReadinessReport:
         """Return the sentence of its state."""
         return _SENTENCES[self.state].format(self.label(self.next_release) or "its next release")
 
+    def state_text(self) -> str:
+        """Return its state in a few words."""
+        if self.state == "blocked":
+            return f"not ready for {self.label(self.next_release) or 'its next release'}"
+        return state_text(self.state)
+
+    def not_checked(self) -> str:
+        """Return the sentence on what the check cannot know; empty unless it has found no obstacle."""
+        if self.state not in ("ready", "attention"):
+            return ""
+        services = [trial.service for trial in self.trials if trial.result == "not_checked"]
+        configuration = f"the configuration of {first_of(services, 4)}; " if services else ""
+        return f"Not checked: {configuration}whether its applications work there."
+
     def describe(self) -> str:
-        """Return its state, the sentence of its worst check, and the number of the others."""
+        """Return its state, the sentence of its worst check, the number of the others, and what was not checked."""
         if not self.checks:
-            return self.headline()
+            return f"{self.headline()} {self.not_checked()}".rstrip()
         worst = min(self.checks, key=lambda check: get_args(Level).index(check.level))
         others = len(self.checks) - 1
         more = f" {counted(others, 'more check has', 'more checks have')} a finding." if others else ""
-        return f"{self.headline()} {worst.text}{more}"
+        return f"{self.headline()} {worst.text}{more} {self.not_checked()}".rstrip()
 
 
 _SENTENCES: dict[State, str] = {
     "blocked": "It is not ready for {}.",
     "unknown": "Whether it is ready for {} is unknown.",
-    "attention": "Nothing blocks {}.",
-    "ready": "It is ready for {}.",
+    "attention": "There is no known obstacle to {}, but something needs attention.",
+    "ready": "There is no known obstacle to {}.",
     "current": "It runs the newest release that is known.",
     "unsupported": "nanny-ops does not know the releases of this system.",
 }
+
+
+def state_text(state: str) -> str:
+    """Return a state in words for people, to whom ``ready`` would promise too much."""
+    return {"ready": "no known obstacle", "attention": "needs attention"}.get(state, state)
 
 
 def state_of(checks: Iterable[Check]) -> State:

@@ -125,7 +125,7 @@ def test_each_other_repository_is_judged_by_its_new_suite_and_its_key(guest: Roo
     ]
     assert [text.partition(". Debian")[0] for text in texts.pop("signing-key")] == [
         "attention: The key of file:/srv/legacy trixie is only in /etc/apt/trusted.gpg",
-        "attention: The key of file:/srv/weak trixie is bound with SHA-1",
+        "attention: The key of file:/srv/weak trixie relies on SHA-1, SHA-224 or DSA",
     ]
     assert list(texts) == ["old-repository"]
     suites = [line.split()[-2] for line in checked.files[f"{SOURCES}/vendors.list"].after.splitlines()]

@@ -159,7 +159,7 @@ def test_the_scripts_read_the_same_with_each_shell_and_awk(guest: ServerGuest, t
         owners = shell.query("owners", "0", "unit=nginx.service", seconds=100, max_output=48_000)
         evidence = shell.query("evidence", "unit", "nginx.service", "0", seconds=100, max_output=17_000)
         others = [answer.output for answer in target_query.run_queries(target, [owners, evidence])]
-        facts = release_shell.run_script(target, [release_shell.FOLDER / "facts.sh"], seconds=200)
+        facts = release_shell.run_script(target, [shell.CONFIG_TESTS, release_shell.FOLDER / "facts.sh"], seconds=200)
         assert seen.served.find("socket", "/run/mysqld/mysqld.sock")
         assert "unit nginx-common" in others[0]
         lists = (seen.profile_rows, seen.units, seen.traffic, others[0].splitlines(), facts)

@@ -16,6 +16,7 @@ from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.order import Order
+from nanny_ops.protocol.readiness import ReadinessResult
 
 #: Kinds of orders that concern machines.
 KINDS = (*get_args(Kind), "playbook", "rollout", "maintenance")
@@ -38,6 +39,8 @@ class NamedOrder:
     state: str
     #: Whether the ``parent_id`` of the order names a batch.
     in_batch: bool = False
+    #: The words for ``state`` where it needs more than its name, such as the release for which a guest is not ready.
+    state_text: str = ""
 
 
 def visible(person: Person, kind: str = "", *, scans: bool = False, **filters: Any) -> activity_store.Filter:
@@ -72,10 +75,11 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         name = find(order.kind).title(order) or (guest.name if guest else target)
         guest_id = guest.id if guest else ""
         state = order.outcome or stopped.get(order.id, order.status)
-        if order.kind == "readiness" and (checked := (order.result or {}).get("readiness")):
-            state = _READINESS.get(checked["state"], checked["state"])
+        text = ""
+        if order.kind == "readiness" and order.result and (checked := order.result_as(ReadinessResult).readiness):
+            state, text = _READINESS.get(checked.state, checked.state), checked.state_text()
         author, in_batch = authors[order.created_by], bool(order.batch_id)
-        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch))
+        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch, text))
     return named
 
 

@@ -11,6 +11,7 @@ from nanny_ops.control.windows import rhythm
 from nanny_ops.protocol.logic import careful, probe_text, target_key
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.readiness import state_text
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.window import WindowRequest
 
@@ -91,6 +92,11 @@ def order_result(order: Order) -> str:
         marks = order.verdict.marks() if order.verdict else []
         return "; ".join([f"{plural(count, 'package')} {change}", *marks])
     return "It has rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""
+
+
+def readiness_state(state: str) -> str:
+    """Return the state of a readiness check, or the level of one of its findings."""
+    return state_text(state)
 
 
 def maintenance_state(state: str, is_plan: bool) -> str:

@@ -36,11 +36,12 @@ def to_stored(readiness: ReadinessReport) -> dict[str, Any]:
         replace(check, name=plain(check.name), text=plain(check.text), remedy=plain(check.remedy))
         for check in readiness.checks
     ]
+    trials = [replace(one, service=plain(one.service), detail=plain(one.detail)) for one in readiness.trials]
     words: dict[str, Any] = {
         name: plain(getattr(readiness, name)) for name in ("distribution", "release", "next_release")
     }
     stored: dict[str, Any] = msgspec.to_builtins(
-        replace(readiness, checks=checks, removals=[plain(name) for name in readiness.removals], **words)
+        replace(readiness, checks=checks, trials=trials, removals=[plain(name) for name in readiness.removals], **words)
     )
     return stored
 

@@ -31,7 +31,7 @@ DOVECOT = Deb("dovecot-core", "1:2.3.19-1")
 
 
 def check(stage: Stage, lab: Lab) -> None:
-    """Offer the release to the real containers, and check whether they are ready for it. Raises MachineError."""
+    """Offer the release to the real containers, and look for obstacles to it. Raises MachineError."""
     demo_guests.install(lab, MAIL, DOVECOT)
     agents = {agent["hostname"]: agent["agent_id"] for agent in stage.items("/api/agents")}
     for vmid in lab.real_vmids():

@@ -14,6 +14,11 @@ from nanny_ops.protocol.readiness import Check
 INDEX_MIB, GROWTH = 300, 3
 _PRODUCTS = ("proxmox-ve", "pve-manager", "proxmox-backup-server", "proxmox-mailgateway", "proxmox-datacenter-manager")
 _OLDER = ("stretch", "buster", "bullseye")
+_VERSION = re.compile(r"(?<=[a-z-])\d+(?:\.\d+)+|(?<=-)\d+$")
+_SCHEMA_UPDATES = {
+    "mediawiki": "run 'runuser -u www-data -- php /usr/share/mediawiki/maintenance/run.php update --quick'",
+    "wordpress": "open /wp-admin/upgrade.php of each site",
+}
 
 
 def before(facts: Facts) -> Iterator[Check]:
@@ -55,6 +60,9 @@ def of_simulation(facts: Facts, files: AptFiles, simulation: Simulation, move: M
     if move.new in debian.values():
         yield from _plan(facts, simulation, move)
         yield from _space(facts, simulation)
+        if "unsolved" not in simulation.rows:
+            yield from _vendors(facts, simulation, move)
+            yield from _arrivals(facts, simulation)
     elif any(simulation.repositories.values()) or not simulation.repositories:
         text = f"No source offers Debian {move.new_number} ({move.new})."
         yield found("sources", "blocker", text, "Use a mirror of Debian that has it.")
@@ -119,8 +127,60 @@ def _plan(facts: Facts, simulation: Simulation, move: Move) -> Iterator[Check]:
         yield found("removals", "attention", text, "Check whether you need them, and what replaces them.")
 
 
+def _vendors(facts: Facts, simulation: Simulation, move: Move) -> Iterator[Check]:
+    """Yield the installed packages that a vendor's new suite lacks, and that nothing else replaces."""
+    staying = facts.states.keys() - {*simulation.installs, *simulation.rows.get("remove", [])}
+    offered = {name for row in simulation.rows.get("new_offer", []) for name in row.partition("\t")[2].split()}
+    for old, new in sorted(simulation.moved.items()):
+        release = simulation.repositories.get(new)
+        if old == new or release is None or release.is_debian:
+            continue
+        remedy = (
+            f"Ask its vendor whether they run on Debian {move.new_number}. If so, add a source for {old} again "
+            "after the upgrade; if not, replace them first."
+        )
+        had = simulation.offered(old, "old")
+        if "offers_unread" in simulation.rows:
+            text = f"apt did not tell whether {new} has the packages that are installed from {old}."
+        elif lost := (had & staying) - simulation.offered(new, "new"):
+            text = f"{new} lacks {listed(lost)}, which {old} has. They would stay installed, and get no more fixes."
+        elif not had and (lost := staying - offered - set(facts.all("automatic"))):
+            # The guest has no index of the old suite, so it is unknown where they came from.
+            text = f"Neither {new} nor another source has {listed(lost)}. They would stay, and get no more fixes."
+        else:
+            continue
+        yield found("vendor-packages", "attention", text, remedy, after=True)
+
+
+def _arrivals(facts: Facts, simulation: Simulation) -> Iterator[Check]:
+    """Yield the servers that are new to the guest, and the web applications whose data may need an update."""
+    if "entries_unread" in simulation.rows:
+        text = "apt did not describe the packages that it would install, so new servers were not looked for."
+        yield found("new-servers", "attention", text, "Check again.")
+    # php8.4-fpm only follows php8.2-fpm.
+    present = {_VERSION.sub("", name) for name in facts.states}
+    if servers := sorted({name for name in simulation.rows.get("server", []) if _VERSION.sub("", name) not in present}):
+        yield found(
+            "new-servers",
+            "attention",
+            f"apt would newly install and start {listed(servers)}. It may take the port of one of your servers.",
+            f"To keep one out, write the three lines 'Package: {servers[0]}', 'Pin: version *' and 'Pin-Priority: -1' "
+            f"into /etc/apt/preferences.d/no-{servers[0].replace('.', '-')}, and check again.",
+        )
+    for name in sorted(facts.states.keys() & set(simulation.rows.get("web_application", []))):
+        text = f"{name} gets a new version, which may show its pages but fail to save until its database is updated."
+        how = _SCHEMA_UPDATES.get(name, f"follow /usr/share/doc/{name} on updating its database")
+        remedy = f"Dump its database first. After the upgrade, {how}; then try to save something."
+        yield found("web-application", "attention", text, remedy, after=True)
+
+
 def _space(facts: Facts, simulation: Simulation) -> Iterator[Check]:
-    cache, programs, download = facts.space("/var/cache"), facts.space("/usr"), simulation.download_bytes >> 20
+    if simulation.download_bytes is None and "unsolved" not in simulation.rows:
+        text = "apt did not tell the size of the download, so the space for it was not checked."
+        yield found("disk-space", "unknown", text, "Check again; 'apt-get --print-uris dist-upgrade' must succeed.")
+        return
+    cache, programs = facts.space("/var/cache"), facts.space("/usr")
+    download = (simulation.download_bytes or 0) >> 20
     if cache is None or programs is None:
         yield found("disk-space", "unknown", "The free disk space could not be read.", "Check it with 'df -h'.")
         return

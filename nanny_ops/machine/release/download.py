@@ -63,10 +63,11 @@ def _admit(context: JobContext, found: ReadinessReport, upgrade: ReleaseUpgrade)
         names = list(dict.fromkeys(check.name for check in refusals))
         remedies = f"'nanny-ops release-upgrade show {context.job.vmid}' has the remedies."
         options = " ".join(f"--override {name}" for name in names)
-        raise _refusal(f"It is not ready: {', '.join(names)}. {remedies} To upgrade all the same, give {options}.")
+        state = f"It is not ready for Debian {upgrade.to}: {', '.join(names)}."
+        raise _refusal(f"{state} {remedies} To upgrade all the same, give {options}.")
     overridden = list(dict.fromkeys(check.name for check in found.refusals([])))
     context.journal.note(overridden=overridden)
-    return f"Overridden: {', '.join(overridden)}." if overridden else "Nothing blocks the upgrade."
+    return f"Overridden: {', '.join(overridden)}." if overridden else "There is no known obstacle."
 
 
 def _refusal(reason: str) -> StepFailed:

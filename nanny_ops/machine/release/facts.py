@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from functools import cached_property
 
+from nanny_ops.machine.procedure.health.shell import CONFIG_TESTS
 from nanny_ops.machine.release.shell import FOLDER, Rows, first, run_script
 from nanny_ops.machine.targets.target import Target
 
@@ -54,4 +55,4 @@ class Facts:
 
 def read(target: Target) -> Facts:
     """Read the facts. Raises MachineError."""
-    return Facts(run_script(target, [FOLDER / "facts.sh"], seconds=SECONDS))
+    return Facts(run_script(target, [CONFIG_TESTS, FOLDER / "facts.sh"], seconds=SECONDS))

@@ -1,4 +1,4 @@
-"""Read just enough of OpenPGP (RFC 9580, version 4) to see which keys rely on SHA-1. Nothing is verified.
+"""Read just enough of OpenPGP (RFC 9580, version 4) to see which keys apt 3 rejects. Nothing is verified.
 
 Debian 12 has only gpgv, which cannot list a key, and the agent has no library for it.
 """
@@ -11,8 +11,9 @@ from dataclasses import dataclass
 
 _SIGNATURE, _KEY, _SUBKEY = 2, 6, 14
 _CREATED, _ISSUER, _ISSUER_FINGERPRINT = 2, 16, 33
-#: MD5, SHA-1 and RIPEMD-160.
-_WEAK_DIGESTS = (1, 2, 3)
+#: MD5, SHA-1, RIPEMD-160 and SHA-224.
+_WEAK_DIGESTS = (1, 2, 3, 11)
+_DSA = 17
 #: The kinds of signatures that bind a user ID or a subkey to a key, or that a key makes of itself.
 _BINDINGS = (0x10, 0x11, 0x12, 0x13, 0x18, 0x1F)
 _ARMOUR = re.compile(rb"-----BEGIN PGP [A-Z ]+-----(.*?)-----END PGP", re.DOTALL)
@@ -33,7 +34,7 @@ def issuers(data: bytes) -> set[bytes]:
 
 
 def keys(data: bytes) -> dict[bytes, bool]:
-    """Map the ID of each key and subkey to whether its newest binding, or its primary key's, uses a weak digest.
+    """Map the ID of each key and subkey to whether its newest binding, or its primary key's, uses a weak digest or DSA.
 
     Raises ValueError.
     """
@@ -94,4 +95,4 @@ def _signature(body: bytes) -> _Signature | None:
         fields[int.from_bytes(area[at : at + 1]) & 0x7F] = area[at + 1 : at + length]
         at += length
     issuer = fields.get(_ISSUER) or fields.get(_ISSUER_FINGERPRINT, b"")[-8:]
-    return _Signature(body[1], body[3] in _WEAK_DIGESTS, fields.get(_CREATED, b""), issuer)
+    return _Signature(body[1], body[2] == _DSA or body[3] in _WEAK_DIGESTS, fields.get(_CREATED, b""), issuer)

@@ -1,6 +1,7 @@
-"""Check whether a guest or host is ready for its next release, without changing it."""
+"""Look for obstacles to the next release of a guest or host, without changing it."""
 
 import shutil
+import time
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import get_args
@@ -16,6 +17,7 @@ from nanny_ops.machine.release import (
     other_systems,
     signing_keys,
     simulation,
+    trial,
     trixie,
 )
 from nanny_ops.machine.release.apt_files import FileChange
@@ -24,7 +26,7 @@ from nanny_ops.machine.release.facts import Facts
 from nanny_ops.machine.targets.target import Host, Lxc, Target
 from nanny_ops.protocol.logic import next_release
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.readiness import MAX_CHECKS, MAX_REMOVALS, Check, Level, ReadinessReport, state_of
+from nanny_ops.protocol.readiness import MAX_CHECKS, MAX_REMOVALS, TIMEOUT, Check, Level, ReadinessReport, state_of
 
 
 @dataclass(frozen=True)
@@ -37,6 +39,7 @@ class Checked:
 
 def check(target: Target, pve: PveGuest | None) -> Checked:
     """Check a target; what cannot be read is reported as unknown. ``pve`` is None for a host, or without an API."""
+    deadline = time.monotonic() + TIMEOUT
     is_host = isinstance(target, Host)
     if is_host and shutil.which("pct", path=target.environment()["PATH"]):
         return Checked(node_checklist.check(target))
@@ -54,11 +57,11 @@ def check(target: Target, pve: PveGuest | None) -> Checked:
     if not is_host:
         checks += guest_checks.checks(pve, (distribution, following), has_systemd=system.has("systemd"))
     if (distribution, release) == ("debian", trixie.MOVE.old_number):
-        return _debian(target, system, replace(known, upgradable=not is_host), checks)
+        return _debian(target, system, replace(known, upgradable=not is_host), checks, deadline)
     return Checked(_with(known, [*checks, *_not_simulated(target, system, distribution, release)]))
 
 
-def _debian(target: Target, system: Facts, known: ReadinessReport, checks: list[Check]) -> Checked:
+def _debian(target: Target, system: Facts, known: ReadinessReport, checks: list[Check], deadline: float) -> Checked:
     boots = not isinstance(target, Lxc)
     unplanned = [*checks, *trixie.checks(system, (), (), boots=boots)]
     if short := apt_checks.lacks_room_to_simulate(system):
@@ -70,9 +73,12 @@ def _debian(target: Target, system: Facts, known: ReadinessReport, checks: list[
         return Checked(_with(known, [*unplanned, apt_checks.no_plan(error.message)]))
     checks += apt_checks.of_simulation(system, files, result, trixie.MOVE)
     checks += signing_keys.checks(target, files, result)
-    checks += trixie.checks(system, result.removals, result.installs, boots=boots)
+    tried = trial.run(target, system, result, deadline - time.monotonic())
+    checks += trial.checks(tried)
+    checks += trixie.checks(system, result.removals, result.installs, boots=boots, trials=tried)
     removals = [plain(name)[:255] for name in result.removals[:MAX_REMOVALS]]
-    planned = replace(known, removals=removals, packages=len(result.installs), download_bytes=result.download_bytes)
+    size = result.download_bytes or 0
+    planned = replace(known, removals=removals, packages=len(result.installs), download_bytes=size, trials=tried)
     return Checked(_with(planned, checks), result.files)
 
 

@@ -14,10 +14,14 @@ FOLDER = Path(__file__).parent
 Rows = dict[str, list[str]]
 
 
+def text_of(parts: Sequence[Path]) -> str:
+    """Return the script that consists of some files."""
+    return "\n".join(compact(part.read_text("ascii")) for part in parts)
+
+
 def run_script(target: Target, parts: Sequence[Path], *arguments: str, seconds: int) -> Rows:
     """Run the script that consists of some files; it ends by printing ``done``. Raises MachineError."""
-    script = "\n".join(compact(part.read_text("ascii")) for part in parts)
-    query = Query(argv=["sh", "-c", script, "sh", *arguments], seconds=seconds, max_output=MAX_RESULTS)
+    query = Query(argv=["sh", "-c", text_of(parts), "sh", *arguments], seconds=seconds, max_output=MAX_RESULTS)
     (result,) = run_queries(target, [query])
     rows: Rows = {}
     for line in result.output.split("\n"):

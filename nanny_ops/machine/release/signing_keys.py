@@ -41,7 +41,7 @@ def checks(target: Target, files: AptFiles, simulation: Simulation) -> Iterator[
             text = f"The key that signs {repository} was not found, so it is unknown whether Debian 13 accepts it."
             yield found("signing-key", "attention", text, "Run 'apt update' after the upgrade.", after=True)
         elif all(is_weak or path == LEGACY for path, is_weak in known):
-            why = "is bound with SHA-1" if any(is_weak for _, is_weak in known) else f"is only in {LEGACY}"
+            why = "relies on SHA-1, SHA-224 or DSA" if any(is_weak for _, is_weak in known) else f"is only in {LEGACY}"
             text = f"The key of {repository} {why}. Debian 13's apt rejects it, so its updates would stop."
             yield found("signing-key", "attention", text, _RENEW, after=True)
 

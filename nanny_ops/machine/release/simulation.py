@@ -1,7 +1,8 @@
 """Ask a target's own apt what the next release would change, with private sources and indexes."""
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import Literal
 
 from nanny_ops.machine.release import apt_files, apt_sources
 from nanny_ops.machine.release.apt_files import AptFiles, FileChange
@@ -12,7 +13,9 @@ from nanny_ops.patch_scripts import assembled
 
 #: Time limit of one round in seconds, and the number of rounds: as written, with Debian's aliases, with what must stay.
 SECONDS, ROUNDS = 480, 3
-_PARTS = (assembled.FOLDER / "proxy.sh", apt_files.EDIT, FOLDER / "simulation.sh")
+#: The scripts that set up an apt with the new sources.
+PRIVATE_APT = (assembled.FOLDER / "proxy.sh", apt_files.EDIT, FOLDER / "private_apt.sh")
+_PARTS = (*PRIVATE_APT, FOLDER / "simulation.sh")
 
 
 @dataclass(frozen=True)
@@ -54,6 +57,10 @@ class Simulation:
     #: The repositories that stay as they are, since their new suite could not be fetched, with apt's reason.
     kept: dict[Repository, str]
     rows: Rows
+    #: The repository that takes the place of each present one.
+    moved: dict[Repository, Repository] = field(default_factory=dict)
+    #: The arguments of :data:`PRIVATE_APT` that give these sources.
+    arguments: tuple[str, ...] = ()
 
     @property
     def installs(self) -> list[str]:
@@ -67,10 +74,19 @@ class Simulation:
         return sorted(name for name in self.rows.get("remove", []) if _stem(name) not in renamed)
 
     @property
-    def download_bytes(self) -> int:
-        """Return the size of the packages."""
+    def download_bytes(self) -> int | None:
+        """Return the size of the packages; None if apt did not tell it."""
         size = first(self.rows, "download")
-        return int(size) if size.isdecimal() and len(size) < 15 else 0
+        return int(size) if size.isdecimal() and len(size) < 15 else None
+
+    def offered(self, repository: Repository, when: Literal["old", "new"]) -> set[str]:
+        """Return the installed packages that a repository has, by the guest's own indexes or by the new ones."""
+        names = set[str]()
+        for place, _, packages in (row.partition("\t") for row in self.rows.get(f"{when}_offer", [])):
+            uri, _, component = place.partition(" ")
+            if Repository.of(uri, "").uri == repository.uri and component.startswith(f"{repository.suite}/"):
+                names.update(packages.split())
+        return names
 
 
 def simulate(target: Target, files: AptFiles, move: Move, default_release: str) -> Simulation:
@@ -80,10 +96,13 @@ def simulate(target: Target, files: AptFiles, move: Move, default_release: str) 
     kept, aliases = dict[Repository, str](), set[Repository]()
     for _ in range(ROUNDS):
         changes = changes_of(files, move, kept, aliases)
-        rows = run_script(target, _PARTS, release.split('"')[1], *apt_files.arguments(changes), seconds=SECONDS)
+        arguments = (release.split('"')[1], *apt_files.arguments(changes))
+        rows = run_script(target, _PARTS, *arguments, seconds=SECONDS)
         moved = _moved(files, changes)
         found = _release_files(rows)
-        result = Simulation(changes, {new: found.get(new.folder) for new in moved.values()}, kept, rows)
+        result = Simulation(
+            changes, {new: found.get(new.folder) for new in moved.values()}, kept, rows, moved, arguments
+        )
         missing = {old: error_of(rows, new) for old, new in moved.items() if old != new and new.folder not in found}
         debian = {
             old

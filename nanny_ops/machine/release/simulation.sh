@@ -1,44 +1,5 @@
-# shellcheck shell=sh disable=SC2154,SC2034
-# Simulate a full upgrade with edited sources, in a private folder that is removed afterwards. Follows proxy.sh and
-# apt_edit.sh. Arguments: the default release, then the files as for edit_files.
-root=''
-use_proxy
-default_release=$1
-shift
-find /var/tmp -maxdepth 1 -name 'nanny-readiness.*' -user root -mmin +120 -exec rm -rf {} + # left by a killed check
-work=$(mktemp -d /var/tmp/nanny-readiness.XXXXXXXX) || { printf 'failed\t/var/tmp is not writable.\n'; exit 1; }
-trap 'rm -rf "$work"' EXIT
-trap 'exit 143' HUP INT TERM PIPE
-chmod 755 "$work" # apt downloads as its own unprivileged user
-mkdir -p "$work/lists/partial" "$work/cache/archives/partial" "$work/log"
-mkdir -m 700 "$work/root"
-
-for name in sourcelist/f sourceparts/d preferences/f preferencesparts/d; do
-    eval "$(apt-config shell path "Dir::Etc::$name")"
-    mkdir -p "$work/root${path%/*}"
-    for file in "$path" "${path%/}"/*; do
-        [ ! -f "$file" ] || cp -L "$file" "$work/root$file"
-    done
-    echo "Dir::Etc::${name%/*} \"$work/root$path\";"
-done >"$work/apt.conf"
-edit_files "$work/root" "$@" || exit 1
-cat >>"$work/apt.conf" <<END
-Dir::State::lists "$work/lists"; Dir::Log "$work/log"; Dir::Cache "$work/cache"; Dir::Cache::archives "$work/cache/archives";
-Dir::Cache::pkgcache "$work/cache/pkgcache.bin"; Dir::Cache::srcpkgcache ""; Debug::NoLocking "true";
-APT::Update::Error-Mode "any"; APT::Default-Release "$default_release"; APT::Get::AutomaticRemove "false";
-Acquire::Languages "none"; Acquire::IndexTargets::deb-src::Sources::DefaultEnabled "false";
-END
-for list in APT::Update::Pre-Invoke APT::Update::Post-Invoke APT::Update::Post-Invoke-Success Acquire::IndexTargets::deb::Contents-deb; do
-    echo "#clear $list;"
-done >>"$work/apt.conf"
-
-apt() {
-    apt-get -q -y -c "$work/apt.conf" "$@" 2>&1
-}
-tagged() { # name
-    sed "s|$work/root||g; s|://[^/ ]*@|://|g; s|^|$1\t|"
-}
-
+# shellcheck shell=sh disable=SC2154,SC2015
+# Simulate a full upgrade. Follows private_apt.sh.
 apt --print-uris update >"$work/wanted" || grep '^E:' "$work/wanted" | head -n 1 | tagged malformed
 apt update >"$work/update" || grep '^E:' "$work/update" | head -n 20 | tagged refresh
 sed -n "s/^'\(.*\)\/InRelease' \([^ ]*\)InRelease .*/\1 \2/p" "$work/wanted" | while read -r folder prefix; do
@@ -55,11 +16,30 @@ done
 
 if apt -s dist-upgrade >"$work/plan"; then
     awk '$1 == "Inst" { print "install\t" $2 } $1 == "Remv" || $1 == "Purg" { print "remove\t" $2 }' "$work/plan"
-    apt --print-uris --allow-remove-essential --allow-change-held-packages --allow-downgrades dist-upgrade |
-        awk '/^\047/ { bytes += $3 } END { printf "download\t%.0f\n", bytes }'
+    list_downloads && awk '/^\047/ { bytes += $3 } END { printf "download\t%.0f\n", bytes }' "$work/uris" &&
+        list_entries || echo entries_unread
+    # Debian's tools make a package with a start script depend on init-system-helpers.
+    awk -v RS= '
+        /\nPre-Depends:[^\n]*init-system-helpers|\nProvides:[^\n]* (httpd|mail-transport-agent)(,|\n)/ { print "server\t" $2 }
+        /\nSection: web\n/ && /\nDepends:[^\n]*(dbconfig-|-(mysql|pgsql|sqlite3|pg|psycopg2)[ ,\n])/ { print "web_application\t" $2 }
+    ' "$work/entries"
     sed -n '/^The following packages have been kept back/,/^[^ ]/s/^ \{1,\}//p' "$work/plan" | tr ' ' '\n' | tagged kept
 else
     grep -E '^E:|^ .*(Depends|Breaks|Conflicts):' "$work/plan" | head -n 6 | tagged unsolved
     printf 'unsolved\t\n'
+fi
+
+offers() { # name, options of apt: print each suite with the installed packages that it has
+    name=$1
+    shift
+    dpkg-query -W -f='${db:Status-Status} ${binary:Package}\n' | sed -n 's/^installed //p' >"$work/installed"
+    xargs apt-cache "$@" madison <"$work/installed" >"$work/offers" || echo offers_unread
+    awk '$NF == "Packages" && !seen[$5, $6, $1]++ { has[$5 " " $6] = has[$5 " " $6] " " $1 }
+        END { for (suite in has) print suite "\t" has[suite] }' "$work/offers" | tagged "$name"
+}
+if grep -s -h '^Origin:' "$work"/lists/*Release | grep -q -v -x -E 'Origin: Debian( Backports)?' ||
+    [ -n "$(grep -s -L '^Origin:' "$work"/lists/*Release)" ]; then
+    offers old_offer -o "Dir::Cache::pkgcache=$work/cache/old.bin" -o Dir::Cache::srcpkgcache=
+    offers new_offer -c "$work/apt.conf"
 fi
 echo 'done'

@@ -1,12 +1,13 @@
 """What is known to break between Debian 12 and 13, by Debian's release notes and the trackers of the programs."""
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 
-from nanny_ops.machine.release.check import found, listed
+from nanny_ops.machine.release import interpreters
+from nanny_ops.machine.release.check import found, listed, repair
 from nanny_ops.machine.release.facts import Facts
 from nanny_ops.machine.release.simulation import Move
-from nanny_ops.protocol.readiness import Check
+from nanny_ops.protocol.readiness import Check, ServiceTrial
 from nanny_ops.protocol.text.plural import counted
 
 MOVE = Move("bookworm", "trixie", "12", "13")
@@ -16,35 +17,78 @@ _FORWARDING = re.compile(r".*[./](?:ip_forward|forwarding)=1")
 _PHP_SERVERS = ("php8.2-fpm", "libapache2-mod-php8.2")
 #: Packages whose presence alone decides.
 _BY_PACKAGE = {
-    "dovecot-core": found(
-        "dovecot",
-        "blocker",
-        "Dovecot 2.4 cannot read the configuration of 2.3, so mail would stop.",
-        "Prepare a configuration for 2.4 by Dovecot's upgrade guide, and put it in place during the upgrade.",
-    ),
     "rabbitmq-server": found(
         "rabbitmq",
         "blocker",
         "RabbitMQ cannot be upgraded directly from the version of Debian 12 to that of Debian 13.",
-        "Export its definitions and drain its queues; after the upgrade, start it with empty data and import them.",
+        "Drain its queues, and run 'rabbitmqctl export_definitions /var/lib/rabbitmq/definitions.json'. "
+        + repair(
+            "moves /var/lib/rabbitmq/mnesia aside once, restarts rabbitmq-server, and runs "
+            "'rabbitmqctl import_definitions /var/lib/rabbitmq/definitions.json'",
+            "rabbitmq",
+        ),
     ),
     "mariadb-server": found(
         "mariadb",
         "attention",
         "MariaDB goes from 10.11 to 11.8, which cannot recover from a crash of the old server.",
-        "Dump the databases first. The old server must stop cleanly: its log then says 'Shutdown complete'.",
+        "Run 'mariadb-dump --all-databases >/var/backups/mariadb.sql' first. The upgrade stops the old server itself, "
+        "and goes no further unless it stops cleanly.",
+    ),
+    "bacula-director": found(
+        "bacula",
+        "attention",
+        "Bacula's catalog gets a new schema, which can take hours and needs twice its space.",
+        "Dump the catalog and make room for it first, and give the upgrade a longer '--timeout'.",
+    ),
+    "strongswan-charon": found(
+        "strongswan",
+        "attention",
+        "strongSwan moves from ipsec.conf to swanctl, and 'apt-get autoremove' may then remove its old daemon.",
+        "Run 'apt-mark manual strongswan-charon strongswan-starter' to keep it.",
     ),
 }
 
 
-def checks(facts: Facts, removals: Collection[str], installs: Collection[str], *, boots: bool) -> Iterator[Check]:
+def checks(
+    facts: Facts,
+    removals: Collection[str],
+    installs: Collection[str],
+    *,
+    boots: bool,
+    trials: Sequence[ServiceTrial] = (),
+) -> Iterator[Check]:
     """Yield what is found; ``boots`` is whether the system has a kernel of its own, unlike a container."""
     yield from (check for package, check in _BY_PACKAGE.items() if package in facts.states)
+    if "dovecot-core" in facts.states:
+        yield _dovecot(next((trial for trial in trials if trial.service == "dovecot"), None))
     yield from _php(facts, removals, installs)
     yield from _data(facts)
+    yield from interpreters.checks(facts)
+    yield from _settings(facts, installs)
     yield from _system(facts, boots=boots)
     if boots:
         yield from _boot(facts, installs)
+        yield from _grub(facts)
+
+
+def _dovecot(trial: ServiceTrial | None) -> Check:
+    guide = "https://doc.dovecot.org/main/installation/upgrade/2.3-to-2.4.html"
+    if trial and trial.result == "passed":
+        text = "Dovecot 2.4 accepts the configuration, but has other defaults and variables than 2.3."
+        return found("dovecot", "attention", text, f"Read {guide}, and try a login after the upgrade.", after=True)
+    text = "Dovecot 2.4 cannot read the configuration of 2.3, so mail would stop."
+    if trial and trial.result == "failed":
+        text += f" {trial.detail}"
+    first = (
+        f"Write a configuration for 2.4 into a file outside /etc/dovecot, from what 'doveconf -n' prints and {guide}."
+    )
+    deed = (
+        "renames each *.ucf-dist and *.dpkg-dist below /etc/dovecot to its name without that ending, moves files that "
+        "you have added there away, and copies the new one to /etc/dovecot/conf.d/99-local.conf"
+    )
+    remedy = f"{first} {repair(deed, 'dovecot')}"
+    return found("dovecot", "blocker", text, remedy)
 
 
 def _php(facts: Facts, removals: Collection[str], installs: Collection[str]) -> Iterator[Check]:
@@ -61,7 +105,8 @@ def _php(facts: Facts, removals: Collection[str], installs: Collection[str]) -> 
             "php",
             "attention",
             "Debian 13 has PHP 8.4 instead of 8.2. Settings and pools in /etc/php/8.2 do not apply to it.",
-            "Check that your applications support PHP 8.4, and carry your settings over to /etc/php/8.4.",
+            "Check that your applications support PHP 8.4. If they need settings or pools of yours: "
+            + repair("copies these to the same places in /etc/php/8.4"),
             after=True,
         )
 
@@ -74,17 +119,23 @@ def _data(facts: Facts) -> Iterator[Check]:
                 "postgresql",
                 "attention",
                 f"The cluster {cluster} stays with PostgreSQL {version}, for which Debian 13 has no fixes.",
-                f"After the upgrade, install postgresql-17 and run 'pg_upgradecluster {version} {name}'. "
+                f"After the upgrade, run 'apt-get install postgresql-17' and 'pg_upgradecluster {version} {name}'. "
+                f"If the installation has made an empty cluster 17/{name}, remove that first with "
+                f"'pg_dropcluster --stop 17 {name}'. "
                 "Reindex databases for which PostgreSQL warns of another collation version.",
                 after=True,
             )
-    remedy = "After the upgrade, create each one again and install its modules; note them first with 'pip freeze'."
-    if facts.has("venv"):
-        text = f"With Python 3.13 these virtual environments lose their modules: {listed(facts.all('venv'))}."
-        yield found("python-venv", "attention", text, remedy, after=True)
-    if facts.has("venv_unfinished"):
-        text = "The search for Python's virtual environments did not end in time."
-        yield found("python-venv", "unknown", text, f"Look for files named pyvenv.cfg. {remedy}", after=True)
+
+
+def _settings(facts: Facts, installs: Collection[str]) -> Iterator[Check]:
+    if facts.has("old_zone") and "tzdata-legacy" not in (*installs, *facts.states):
+        text = f"Debian 13 has old names of time zones only in tzdata-legacy: {listed(facts.all('old_zone'))}."
+        remedy = "Write today's name there, such as America/New_York for US/Eastern; 'tzselect' finds it."
+        yield found("time-zone", "attention", text, remedy)
+    if facts.has("slapd_ciphers"):
+        text = f"slapd changes to OpenSSL, which has other names for ciphers: {listed(facts.all('slapd_ciphers'))}."
+        remedy = "Remove TLSCipherSuite or olcTLSCipherSuite first, and set it in OpenSSL's words after the upgrade."
+        yield found("slapd", "attention", text, remedy, after=True)
 
 
 def _system(facts: Facts, *, boots: bool) -> Iterator[Check]:
@@ -117,7 +168,15 @@ def _boot(facts: Facts, installs: Collection[str]) -> Iterator[Check]:
             yield found("boot-space", "attention", text, "Enlarge /boot, or later kernels will not fit.", after=True)
     if facts.has("encrypted") and "systemd-cryptsetup" not in (*installs, *facts.states):
         text = "/etc/crypttab lists encrypted disks, but the upgrade would not install systemd-cryptsetup."
-        remedy = "Let apt install recommended packages, or install systemd-cryptsetup before the reboot."
+        remedy = "Let apt install recommended packages, and check again. Otherwise: " + repair(
+            "runs 'apt-get install -y systemd-cryptsetup'", "cryptsetup"
+        )
+        yield found("cryptsetup", "blocker", text, remedy)
+    if facts.has("plain_crypt"):
+        text = f"cryptsetup has other defaults for plain disks, and would misread {listed(facts.all('plain_crypt'))}."
+        remedy = (
+            "Add what is missing of 'cipher=aes-cbc-essiv:sha256,size=256,hash=ripemd160' to them in /etc/crypttab."
+        )
         yield found("cryptsetup", "blocker", text, remedy)
     if facts.has("interface"):
         yield found(
@@ -126,3 +185,16 @@ def _boot(facts: Facts, installs: Collection[str]) -> Iterator[Check]:
             f"The new systemd may give another name to {listed(facts.all('interface'))}.",
             "Fix the name in a .link file in /etc/systemd/network, or keep the console of the guest at hand.",
         )
+
+
+def _grub(facts: Facts) -> Iterator[Check]:
+    if "grub-pc" not in facts.states:
+        return
+    remedy = "Run 'dpkg-reconfigure grub-pc' in the guest, and choose the disk from which it boots."
+    if facts.has("grub_unread"):
+        yield found("grub-disk", "unknown", "The disk on which grub-pc installs itself could not be read.", remedy)
+    elif facts.has("grub_missing"):
+        text = f"grub-pc would stop the upgrade, since its disk is missing: {listed(facts.all('grub_missing'))}."
+        yield found("grub-disk", "blocker", text, remedy)
+    elif facts.has("grub_no_disk"):
+        yield found("grub-disk", "blocker", "grub-pc would stop the upgrade, since no disk is recorded for it.", remedy)

@@ -22,8 +22,8 @@ def check_lines(checks: Sequence[Check], label: str = "") -> list[str]:
 
 
 def lines(readiness: ReadinessReport) -> list[str]:
-    """Return the checks, and what apt would do."""
-    found = check_lines(readiness.checks)
+    """Return the checks, what was tried and what was not, and what apt would do."""
+    found = [*check_lines(readiness.checks), *_trial_lines(readiness)]
     if readiness.packages:
         size, removals = units.size(readiness.download_bytes), readiness.removals
         found += ["", f"apt would install {counted(readiness.packages, 'package')} ({size} to download)."]
@@ -32,6 +32,23 @@ def lines(readiness: ReadinessReport) -> list[str]:
             if removals
             else []
         )
+    return found
+
+
+def _trial_lines(readiness: ReadinessReport) -> list[str]:
+    found: list[str] = []
+    if passed := [trial.service for trial in readiness.trials if trial.result == "passed"]:
+        found += ["", "The new programs accept the configuration of:", *_indented(", ".join(passed))]
+    services_by_reason: dict[str, list[str]] = {}
+    for trial in readiness.trials:
+        if trial.result == "not_checked":
+            services_by_reason.setdefault(trial.detail, []).append(trial.service)
+    if services_by_reason or readiness.not_checked():
+        found += ["", "Not checked, and no reason to refuse the upgrade:"]
+        for reason, services in services_by_reason.items():
+            found += _indented(f"The configuration of {', '.join(services)}. {reason}")
+        rehearsal = " For a container, --rehearse tries the whole upgrade on a clone first."
+        found += _indented(f"Whether its applications work there.{rehearsal if readiness.upgradable else ''}")
     return found
 
 

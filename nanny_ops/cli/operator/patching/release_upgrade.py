@@ -25,7 +25,7 @@ from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_order import Rollback
-from nanny_ops.protocol.readiness import ReadinessRow, State
+from nanny_ops.protocol.readiness import ReadinessRow, State, state_text
 from nanny_ops.protocol.release_upgrade import SNAPSHOT_HOURS, TIMEOUT
 from nanny_ops.protocol.text.plural import counted
 
@@ -49,7 +49,7 @@ _SCRIPTS = prefix_callback("scripts")
 
 @app.command("list")
 def list_readiness(
-    state: Annotated[str, choice(get_args(State), "Only in this state")] = "",
+    state: Annotated[str, choice(get_args(State), "Only in this state; 'ready' means no known obstacle")] = "",
     as_json: AsJson = False,
     limit: Limit = 1000,
 ) -> None:
@@ -201,7 +201,9 @@ def _row(client: Client, target: Target) -> ReadinessRow:
 
 def _show_table(rows: Sequence[ReadinessRow], *, as_json: bool) -> None:
     plain = [asdict(row) for row in rows]
-    named = [{**row, "who": f"{row['vmid'] or ''} {row['name']}".strip()} for row in plain]
+    named = [
+        {**row, "who": f"{row['vmid'] or ''} {row['name']}".strip(), "state": state_text(row["state"])} for row in plain
+    ]
     show(plain if as_json else named, COLUMNS, as_json=as_json)
 
 

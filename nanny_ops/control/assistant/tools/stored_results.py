@@ -14,7 +14,7 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.readiness import ReadinessRow
+from nanny_ops.protocol.readiness import ReadinessRow, state_text
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -58,7 +58,7 @@ def _final(view: FleetView, order: StoredOrder, own: TargetVerdict) -> TargetVer
 
 
 def release_readiness(view: FleetView, args: Filter) -> ToolResult:
-    """Say whether hosts and guests are ready for the next release of their system, by their last check."""
+    """Say which obstacles to the next release of their system hosts and guests have, by their last check."""
     known = {row.guest_id or row.agent_id: row for row in table.rows(view.tx, view.person.teams, view.now)}
     found: dict[Target, ReadinessRow] = {}
     for target in args.machines(view):
@@ -69,7 +69,7 @@ def release_readiness(view: FleetView, args: Filter) -> ToolResult:
     for target, row in found.items():
         by_state.setdefault(row.state, []).append(target)
     if len(found) > MAX_TOLD:
-        told = [f"{state.capitalize()}: {listed(targets)}." for state, targets in by_state.items()]
+        told = [f"{state_text(state).capitalize()}: {listed(targets)}." for state, targets in by_state.items()]
     else:
         told = [_readiness(row) for row in found.values()] or ["No such host or guest can be checked."]
     return ToolResult(

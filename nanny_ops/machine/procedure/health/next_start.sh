@@ -2,7 +2,7 @@
 # Print whether the running services could start again, and whether those would start that wait for a socket, a timer
 # or cron; then which sites the web servers have, and the sizes of the logs.
 # It starts no service and no job. A configuration is tested only beside its running server, since a test creates
-# missing logs as root. With the argument --no-tests none is tested.
+# missing logs as root. With the argument --no-tests none is tested. Follows config_tests.sh.
 export LC_ALL=C
 cd / || exit
 option=${1:-}
@@ -21,6 +21,7 @@ tried() { # unit, command
         *) tell "$unit" config_test "$*: ${said:-it failed}" ;;
     esac
 }
+tried_on_copy() { :; }
 # Only a program of root is given to ldd, which is not safe with the files of others.
 loads() { # unit, program
     problem='' first=''
@@ -108,23 +109,12 @@ while read -r name state program script file folder user; do
         *) if id -u -- "$user" >/dev/null; then tell "$name" user ''; else tell "$name" user "its user $user is missing"; fi ;;
     esac
     [ "$state" = running ] || continue
+    test_configuration "$name" "$program"
     case ${name%.service} in
-        nginx) tried "$name" nginx -t -q; web="$web /etc/nginx/nginx.conf /etc/nginx/sites-enabled /etc/nginx/conf.d /etc/nginx/http.d" ;;
-        apache2) tried "$name" apache2ctl -t; web="$web /etc/apache2/sites-enabled" ;;
-        httpd) tried "$name" httpd -t; web="$web /etc/httpd/conf.d" ;;
+        nginx) web="$web /etc/nginx/nginx.conf /etc/nginx/sites-enabled /etc/nginx/conf.d /etc/nginx/http.d" ;;
+        apache2) web="$web /etc/apache2/sites-enabled" ;;
+        httpd) web="$web /etc/httpd/conf.d" ;;
         caddy) web="$web /etc/caddy/Caddyfile" ;;
-        lighttpd) tried "$name" lighttpd -t -f /etc/lighttpd/lighttpd.conf ;;
-        ssh | sshd) tried "$name" sshd -t ;;
-        php*-fpm*) case $program in /usr/*/php-fpm*) tried "$name" "$program" -t ;; esac ;;
-        haproxy) tried "$name" haproxy -c -q -f /etc/haproxy/haproxy.cfg ;;
-        named | bind9) tried "$name" named-checkconf ;;
-        unbound) tried "$name" unbound-checkconf ;;
-        dovecot) tried "$name" doveconf -n ;;
-        smbd | smb) tried "$name" testparm -s ;;
-        postgresql@*-*)
-            cluster=${name%.service} cluster=${cluster#*@}
-            tried "$name" runuser -u postgres -- "/usr/lib/postgresql/${cluster%%-*}/bin/postgres" \
-                -D "/etc/postgresql/${cluster%%-*}/${cluster#*-}" -C port ;;
     esac
 done <<END
 $services

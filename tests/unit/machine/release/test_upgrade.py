@@ -125,7 +125,7 @@ def test_the_next_patch_leaves_the_snapshot_of_an_upgrade(play: UpgradePlay) -> 
 @pytest.mark.parametrize(
     ("found", "outcome", "words"),
     [
-        (replace(READY, checks=[DOVECOT]), Outcome.REFUSED, "not ready: dovecot. 'nanny-ops release-upgrade show"),
+        (replace(READY, checks=[DOVECOT]), Outcome.REFUSED, "for Debian 13: dovecot. 'nanny-ops release-upgrade show"),
         (replace(READY, checks=[replace(DOVECOT, level="unknown")]), Outcome.REFUSED, "--override dovecot"),
         (replace(READY, release="11", next_release="12", upgradable=False), Outcome.REFUSED, "debian 11 cannot"),
         (ReadinessReport(state="unknown"), Outcome.REFUSED, "a system that cannot be read"),
