@@ -20,9 +20,10 @@ from tests.support.containers import need_real_containers
 #: Seconds for a script in a guest, on a busy machine.
 DEADLINE = 300
 READY = "until docker info && curl --fail --silent http://127.0.0.1:5000/v2/; do sleep 0.5; done >/dev/null 2>&1"
-#: Marks for a test that runs with each variant of Docker, or with the two that differ most.
+#: Marks for a test that runs with each variant of Docker, with the two that differ most, or with the newer of those.
 each_variant = pytest.mark.parametrize("variant", VARIANTS.values(), ids=str)
 old_and_new = pytest.mark.parametrize("variant", [DEBIAN, TODAY], ids=str)
+today = pytest.mark.parametrize("variant", [TODAY], ids=str)
 
 
 @dataclass(frozen=True)

@@ -75,7 +75,7 @@ def test_projects_that_cannot_be_updated_have_their_reason(guest: DockerGuest) -
     assert "shell-web-1" in found["shell"].reason
     assert [item.name for item in found[""].services] == ["alone"]
     whys = {item.name: item.why for item in found["mixed"].services}
-    assert whys == {"made": "built", "own": "built", "pin": "pinned", "web": ""}
+    assert whys == {"made": "", "own": "built", "pin": "pinned", "web": ""}
 
 
 def test_a_writable_mount_of_the_node_is_outside_the_snapshot_also_behind_a_link(guest: DockerGuest) -> None:

@@ -5,9 +5,10 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.applications import docker, mounts, registry
+from nanny_ops.machine.procedure.applications import docker, mounts, origin, registry
 from nanny_ops.machine.procedure.applications.docker import Container, Engine, Image
 from nanny_ops.machine.procedure.applications.files import Definition, Files
+from nanny_ops.machine.procedure.applications.origin import Origin
 from nanny_ops.machine.procedure.target_query import run_queries
 from nanny_ops.machine.targets.target import Lxc, Target
 from nanny_ops.protocol import image_label, image_name
@@ -29,6 +30,7 @@ class Found:
     compose: dict[str, list[str]] = field(default_factory=dict)
     definitions: dict[str, dict[str, Definition]] = field(default_factory=dict)
     images: dict[str, Image] = field(default_factory=dict)
+    origins: dict[str, Origin] = field(default_factory=dict)
     logins: dict[str, str] = field(default_factory=dict)
 
     @property
@@ -61,6 +63,7 @@ def discover(target: Target, ask: Collection[str] = ()) -> Found:
     if len(found.containers) > MAX_SERVICES:
         return Found(Applications(problem=f"Docker has more than {MAX_SERVICES} containers."))
     if found.containers:
+        found.origins = origin.read(target, found.engine, found.images, found.containers)
         projects = _projects(target, found, has_compose=version.code == 0)
         found.applications = Applications(projects=_with_answers(target, found, projects, ask))
     return found
@@ -122,13 +125,11 @@ def _service(found: Found, item: Container, name: str) -> Service:
     service = Service(name=name, image=plain(item.image)[:255], image_id=image_id, running=item.is_running)
     if parsed is None or parsed.digest:
         return replace(service, image=str(parsed or service.image), why="pinned")
-    image = found.images.get(item.image_id, Image(id=""))
-    pulled = [other for text in image.digests or () if (other := image_name.parse(text))]
-    digests = [other.digest for other in pulled if other.repository == parsed.repository]
-    if found.engine.uses_containerd_store:
-        digests = [image_id]
-    is_built = found.definitions.get(item.project, {}).get(item.service, Definition()).is_built
-    why = "built" if is_built or not digests else ""
+    image = found.images.get(item.image_id, Image(id=image_id))
+    digests = origin.digests(parsed, image, found.origins.get(item.image_id))
+    if digests and item.manifest_digest not in ("", *digests):
+        digests.append(item.manifest_digest)
+    why = "" if digests else "built"
     return replace(service, image=str(parsed), digests=digests[: MAX_ITEMS - 1], why=why)
 
 
@@ -148,9 +149,7 @@ def _with_answers(target: Target, found: Found, projects: list[Project], ask: Co
         if name is None or service.image not in ask or service.why or not service.running:
             return service
         image = found.images.get(service.image_id, Image(id=""))
-        manifests = [
-            item.manifest.get("digest", "") for item in found.containers if item.manifest and item.image_id == image.id
-        ]
+        manifests = found.origins.get(service.image_id, Origin()).manifests
         known = set(filter(None, [*service.digests, *manifests]))
         digest, is_same, problem = asker.newest(name, found.login_for(service.image), image, known)
         digests = list(dict.fromkeys([*service.digests, digest])) if is_same else service.digests

@@ -10,6 +10,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import labels
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.machine.targets.target import STANDARD_PATH
+from nanny_ops.protocol.image_name import DIGEST
 from nanny_ops.protocol.logic.package_list import plain
 
 T = TypeVar("T")
@@ -79,9 +80,27 @@ class Container:
         return labels.opt_out(self.update, self.watchtower, self.monitor_only)
 
     @property
+    def manifest_digest(self) -> str:
+        """Return the digest of the manifest that it runs; empty if the engine does not tell, as before Docker 28."""
+        digest = str((self.manifest or {}).get("digest"))
+        return digest if DIGEST.fullmatch(digest) else ""
+
+    @property
     def is_running(self) -> bool:
         """Return whether it runs, or is between two of its own restarts."""
         return self.state in ("running", "restarting")
+
+
+class PullIdentity(msgspec.Struct, frozen=True, rename="pascal"):
+    """A repository that an image has come from."""
+
+    repository: str = ""
+
+
+class Identity(msgspec.Struct, frozen=True):
+    """Where an image has come from, as the containerd store tells from API 1.53 on."""
+
+    pulls: list[PullIdentity] | None = msgspec.field(default=None, name="Pull")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -92,6 +111,7 @@ class Image:
     digests: list[str] | None = None
     architecture: str = ""
     variant: str | None = ""
+    identity: Identity | None = None
     labels: dict[str, str] = field(default_factory=dict)
 
 
@@ -153,6 +173,7 @@ def containers_query() -> Query:
 def images_query() -> Query:
     """Return the query for each :class:`Image` that a container uses."""
     fields = {"id": ".Id", "digests": ".RepoDigests", "architecture": ".Architecture", "variant": '(index . "Variant")'}
+    fields["identity"] = '(index . "Identity")'
     return _inspect_all("image", _template(fields)[:-1] + f',"labels":{labels.TEMPLATE}}}', 160 * 1024)
 
 

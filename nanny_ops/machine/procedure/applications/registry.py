@@ -12,16 +12,18 @@ from typing import Any, NamedTuple
 from nanny_ops.machine.procedure.applications import docker
 from nanny_ops.machine.procedure.applications.docker import Engine, Image
 from nanny_ops.machine.procedure.target_query import Query, QueryResult, run_queries
-from nanny_ops.machine.targets.target import Target
+from nanny_ops.machine.targets.target import STANDARD_PATH, Target
 from nanny_ops.protocol.image_name import DEFAULT_REGISTRY, DIGEST, ImageName
 from nanny_ops.protocol.logic.package_list import plain
 
 #: Prints the folder of each user's logins with the registries in it, and none of their secrets. Root runs what such a
-#: folder configures, so only users count who control the engine anyway.
-_LOGINS = """
+#: folder configures, so only users count who control the engine anyway. The snap keeps them in its own folder.
+_LOGINS = f"""
+    place=.docker
+    case $(PATH={STANDARD_PATH}:/snap/bin; command -v docker) in /snap/*) place=snap/docker/current/.docker ;; esac
     for user in root $(sed -n 's/^docker:.*://p' /etc/group | tr , ' '); do
-        folder=$(awk -F: -v user="$user" '$1 == user { print $6 }' /etc/passwd)/.docker
-        grep -oE '"[A-Za-z0-9./:_-]+"[[:space:]]*:[[:space:]]*[{]' "$folder/config.json" | cut -d '"' -f 2 |
+        folder=$(awk -F: -v user="$user" '$1 == user {{ print $6 }}' /etc/passwd)/$place
+        grep -oE '"[A-Za-z0-9./:_-]+"[[:space:]]*:[[:space:]]*[{{]' "$folder/config.json" | cut -d '"' -f 2 |
             while read -r registry; do printf '%s %s\\n' "$registry" "$folder"; done
     done
 """

@@ -5,20 +5,17 @@ from dataclasses import dataclass, field, replace
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import discovery, pull, recreation, removal
 from nanny_ops.machine.procedure.applications.discovery import Found
-from nanny_ops.machine.procedure.applications.pull import Details, Pulled
+from nanny_ops.machine.procedure.applications.fetch import Fetcher
 from nanny_ops.machine.procedure.applications.recreation import Ties
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.protocol import image_label, image_name
 from nanny_ops.protocol.application import MAX_SERVICES, ImagePlan, ImageUpdate, Project, Service
-from nanny_ops.protocol.image_name import DIGEST
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.text.plural import counted, first_of
 
 PULL, RECREATE = "pull", recreation.NAME
-#: Seconds for one pull; all of them together get the time of the script.
-PULL_SECONDS = 1800
 
 
 def is_wanted(context: JobContext) -> bool:
@@ -36,7 +33,8 @@ def pull_images(context: JobContext) -> str:
     if problem := found.applications.problem:
         context.notes.append(f"No image was updated. {problem}")
         raise Skip(problem)
-    puller = _Puller(context, context.job.images, found, context.pace.tick() + context.job.timeout_seconds)
+    fetcher = Fetcher(context, context.job.images, found, context.pace.tick() + context.job.timeout_seconds)
+    puller = _Puller(context, context.job.images, found, fetcher)
     works = [work for project in found.applications.projects if (work := puller.prepare(project))]
     context.journal.note(image_work=works, images_left=puller.left)
     count = len({item.image for work in works for item in work.updates})
@@ -141,15 +139,13 @@ def _sparing_opted_out(project: Project, ties: Ties, updates: list[ImageUpdate])
 
 @dataclass
 class _Puller:
-    """Decides about each service, and pulls each image once."""
+    """Decides about each service."""
 
     context: JobContext
     plan: ImagePlan
     found: Found
-    until: float
+    fetcher: Fetcher
     left: list[ImageUpdate] = field(default_factory=list)
-    pulled: dict[tuple[str, str], Pulled] = field(default_factory=dict)
-    old: dict[str, Details] = field(default_factory=dict)
 
     def prepare(self, project: Project) -> ProjectWork | None:
         """Return the work for a project, and note the services that are left. Raises StepFailed."""
@@ -178,7 +174,8 @@ class _Puller:
             outside = ", ".join(item.describe() for item in project.outside) if why == "outside_data" else ""
             return replace(update, why=why, reason=(outside or project.reason)[:1024])
         try:
-            old, new = self._pull(service, digest)
+            old, new = self.fetcher.running(service), self.fetcher.new(service, digest)
+            why = new.why or self.fetcher.why_left(service, new)
         except MachineError as error:
             return replace(update, why="not_pulled", reason=error.message[:1024])
         if new.why:
@@ -186,29 +183,10 @@ class _Puller:
         update = replace(update, digest=digest or new.digest, image_id=new.details.id)
         version, notes_url = image_label.read(image_name.parse(service.image), new.details.labels)
         update = replace(update, version=version, notes_url=notes_url)
-        if new.details.id == old.id:
-            return replace(update, why="current")
-        if self.plan.is_suspect(service.image, [update.digest]):
-            return replace(update, why="suspect")
+        if why:
+            return replace(update, why=why, image_id=old.id if why == "current" else update.image_id)
         if reason := pull.new_major_version(old, new.details):
             return replace(update, why="major_version", reason=reason)
         if new.details.is_older_than(old):
             return replace(update, why="newer_than_tested")
         return replace(update, reason=pull.lost_volumes(old, new.details))
-
-    def _pull(self, service: Service, digest: str) -> tuple[Details, Pulled]:
-        """Return the image that runs, and the new one. Raises MachineError, StepFailed."""
-        context, key = self.context, (service.image, digest)
-        if not self.old:
-            self.old = pull.details(context.target, self.found.images)
-        if service.image_id not in self.old or (digest and not DIGEST.fullmatch(digest)):
-            raise MachineError("Docker does not know the image that runs, or the order's digest is malformed.")
-        if key not in self.pulled:
-            context.check_cancelled()
-            if (seconds := min(PULL_SECONDS, round(self.until - context.pace.tick()))) < 1:
-                raise MachineError("The other pulls have used up the order's time.")
-            tags = {*context.journal.facts.waiting_tags, pull.waiting_tag(service.image)}
-            context.journal.note(waiting_tags=sorted(tags))
-            old = self.old[service.image_id]
-            self.pulled[key] = pull.pull(context.target, self.found, service, old, digest, seconds)
-        return self.old[service.image_id], self.pulled[key]
