@@ -23,7 +23,9 @@ from benchmarks._verdicts.scenario import SERVER_SETS, SETS, Scenario, load_all
 from benchmarks._verdicts.site import run_apart, site
 from benchmarks._verdicts.sweep import with_compared_profiles
 from benchmarks._verdicts.trial import Guest, Result, Trial, play
+from nanny_ops.errors import MachineError
 from nanny_ops.lab.guests import lxc
+from nanny_ops.lab.guests.docker_variant import VARIANTS
 from nanny_ops.lab.images.image import cache_dir
 
 #: The snapshot, and the update with its restarts. All other time counts as added, except that in the agent's queue.
@@ -40,6 +42,9 @@ def figures(trials: list[Trial]) -> list[Figure]:
         result += _harmful(name, [trial for trial in of_set if trial.scenario.harmful])
         if name in SERVER_SETS:
             result += _servers(name, of_set)
+    for name, variant in VARIANTS.items():
+        if having := [trial for trial in played if trial.scenario.has_docker and trial.scenario.docker == variant]:
+            result.append(Figure(f"{name}: wrong", sum(not trial.right for trial in having), f"of {len(having)}", 0))
     for trial in played:
         if trial.scenario.ordinary and trial.scenario.set not in SERVER_SETS:
             result += _times(trial)
@@ -109,7 +114,7 @@ def _times(trial: Trial) -> list[Figure]:
 def _tell(trial: Trial) -> Trial:
     scenario = trial.scenario
     truth, mark = "harmful" if scenario.harmful else "healthy", "right" if trial.right else "WRONG"
-    columns = f"{scenario.name:<30} {truth} {mark} {trial.result:<12} {trial.seconds:4.0f} s"
+    columns = f"{scenario.name:<42} {truth} {mark} {trial.result:<12} {trial.seconds:4.0f} s"
     sys.stderr.write(f"{columns}  {trial.note[:200]}\n")
     sys.stderr.writelines(f"    {line}\n" for line in trial.misread)
     return trial
@@ -154,6 +159,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--list", action="store_true", help="List the scenarios with their sets and labels.")
     parser.add_argument("--by-hand", action="store_true", help="Check the labels: patch with plain apt.")
     parser.add_argument("--nights", type=int, choices=(1, 2), default=1, help="2: patch again after a rollback.")
+    parser.add_argument("--docker", action="append", choices=VARIANTS, help="Only this image store and Compose.")
     parser.add_argument("--jobs", type=int, choices=range(1, 9), default=4, help="Guests at a time.")
     logs = Path(".cache/verdicts", time.strftime("%Y%m%d-%H%M%S"))
     parser.add_argument("--logs", type=Path, default=logs, metavar="FOLDER", help="Keep logs and reports here.")
@@ -169,14 +175,18 @@ def main(argv: Sequence[str] | None = None) -> int:
     if unknown := set(options.names) - {name for one in scenarios for name in one.names}:
         parser.error(f"there is no scenario or set {', '.join(sorted(unknown))}; --list shows them")
     chosen = [one for one in scenarios if not options.names or one.names & set(options.names)]
+    chosen = [one for one in chosen if not (one.has_docker and options.docker) or str(one.docker) in options.docker]
     if options.list:
         for scenario in chosen:
-            print(f"{scenario.set:<12} {scenario.name:<30} {'harmful' if scenario.harmful else 'healthy'}")
+            print(f"{scenario.set:<12} {scenario.name:<42} {'harmful' if scenario.harmful else 'healthy'}")
         return 0
     if missing := lxc.missing():
         raise SystemExit(" ".join(missing))
     cache = cache_dir(dict(os.environ))
-    images = {one: one.image(cache) for one in chosen}
+    try:
+        images = {one: one.image(cache) for one in chosen}
+    except MachineError as error:
+        raise SystemExit(error.message) from error
     if options.home:
         return _play(images, options)
     options.logs.mkdir(parents=True, exist_ok=True)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from benchmarks._verdicts.server_image import GROUPS, server_image, wordpress_image
 from nanny_ops.lab.guests.docker_image import docker_image
+from nanny_ops.lab.guests.docker_variant import DEBIAN, VARIANTS, Variant, current_compose
 from nanny_ops.lab.guests.service_image import service_image
 
 FOLDER = Path(__file__).parent
@@ -16,6 +17,7 @@ SETS = ("known", "held-out", "unseen", "applications", *SERVER_SETS)
 #: The Debians of the sweep.
 SUITES = {12: "bookworm", 13: "trixie"}
 FLAGS = ("reboots", "next_boot", "ordinary", "large", "wordpress", "kills_agent", "second_ring")
+VALUES = {"guilty", "cause", "settle", "projects"}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,10 +40,15 @@ class Scenario:
     #: The sweep plays its file with each group of packages on each Debian.
     group: str = ""
     debian: int = 12
+    #: The set "applications" plays its files with each variant of Docker; a guest may run files of projects/.
+    docker: Variant = DEBIAN
+    projects: tuple[str, ...] = ()
 
     def image(self, cache: Path) -> Path:
         """Return the image of its guest, building it on first use. Raises MachineError."""
         if self.has_docker:
+            if self.docker.has_current_compose:
+                current_compose(cache)  # the benchmark's own network reaches nothing
             return docker_image(cache)
         if self.wordpress:
             return wordpress_image(cache)
@@ -57,8 +64,11 @@ class Scenario:
             files.append(FOLDER / "docker.sh")
         if self.set in SERVER_SETS:
             files.append(FOLDER / "servers.sh")
-        packages = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
-        return packages + "\n".join(file.read_text() for file in (*files, self.file))
+        variables = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
+        if self.projects:
+            files += [FOLDER / "projects.sh", *(FOLDER / f"projects/{name}.sh" for name in self.projects)]
+            variables += f"projects='{' '.join(self.projects)}'\n"
+        return variables + "\n".join(file.read_text() for file in (*files, self.file))
 
     @property
     def has_docker(self) -> bool:
@@ -72,13 +82,16 @@ class Scenario:
 
     @property
     def name(self) -> str:
+        if self.has_docker:
+            return f"{self.file.stem}@{self.docker}"
         return f"sweep-{self.group}-{self.debian}" if self.group else self.file.stem
 
     @property
     def names(self) -> frozenset[str]:
         """Return the words that select it."""
         sets = {self.set, self.set.removesuffix("-unseen")}
-        return frozenset({self.name, *sets, "harmful" if self.harmful else "healthy"})
+        own = {self.name, self.file.stem} if self.has_docker else {self.name}
+        return frozenset({*own, *sets, "harmful" if self.harmful else "healthy"})
 
     @property
     def set(self) -> str:
@@ -92,7 +105,7 @@ def load(file: Path) -> Scenario:
     flags = {word for word in words if "=" not in word}
     values = dict(word.split("=", 1) for word in words if "=" in word)
     options = {name: name in flags for name in FLAGS}
-    if unknown := (flags - {"harmful", "healthy", *options}) | (set(values) - {"guilty", "cause", "settle"}):
+    if unknown := (flags - {"harmful", "healthy", *options}) | (set(values) - VALUES):
         raise ValueError(f"{file} has unknown labels: {', '.join(sorted(unknown))}")
     if ("harmful" in flags) == ("healthy" in flags) or ("harmful" in flags) != ("guilty" in values):
         raise ValueError(f"{file} needs the line 'labels healthy' or 'labels harmful guilty=PACKAGE'")
@@ -104,6 +117,8 @@ def load(file: Path) -> Scenario:
         settle=int(values.get("settle", Scenario.settle)),
         group="",
         debian=Scenario.debian,
+        docker=DEBIAN,
+        projects=tuple(values["projects"].split(",")) if "projects" in values else (),
         **options,
     )
 
@@ -111,5 +126,7 @@ def load(file: Path) -> Scenario:
 def load_all() -> list[Scenario]:
     """Return the scenarios of all sets. Raises ValueError."""
     scenarios = [load(file) for name in SETS if name != "sweep" for file in sorted((FOLDER / name).glob("*.sh"))]
+    with_docker = [one for one in scenarios if one.has_docker]
+    scenarios += [replace(one, docker=other) for other in VARIANTS.values() if other != DEBIAN for one in with_docker]
     sweep = load(FOLDER / "sweep/packages.sh")
     return scenarios + [replace(sweep, group=group, debian=debian) for debian in SUITES for group in GROUPS]

@@ -19,7 +19,8 @@ from nanny_ops.errors import MachineError
 from nanny_ops.lab.child_process import Child, Children, nursery
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.guests.docker_image import equip
-from nanny_ops.lab.images.image import must
+from nanny_ops.lab.guests.docker_variant import DEBIAN, Variant
+from nanny_ops.lab.images.image import cache_dir, must
 from nanny_ops.lab.isolation import isolated
 from nanny_ops.lab.lab import Lab
 
@@ -49,13 +50,14 @@ class Site:
         path = f"{self.lab.nodes[0].bin_dir}:{BIN}:/usr/sbin:/usr/bin:/sbin:/bin"
         return isolated({"PATH": path, "HOME": str(self.home), "LANG": "C.UTF-8"}, self.home)
 
-    def boot(self, vmid: int, image: Path, registry: str = "") -> None:
+    def boot(self, vmid: int, image: Path, registry: str = "", docker: Variant = DEBIAN) -> None:
         """Create a container from an image, and start it; with a ``registry`` it runs Docker. Raises MachineError."""
         container = self.lab.power.container(vmid)
         container.create(image, self.lab.cluster.guests[vmid].name, systemd=True, address=f"{ADDRESS}/24")
         (container.rootfs / "etc/machine-id").write_text(uuid.uuid4().hex + "\n")
         if registry:
             equip(container, self.home / "registries" / registry)
+            docker.write(container.rootfs, cache_dir(dict(os.environ)))
         self.lab.start(vmid)
 
     def kill_and_start_agent(self) -> None:

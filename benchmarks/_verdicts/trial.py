@@ -141,7 +141,7 @@ class Guest:
 
     def set_up(self, image: Path) -> None:
         """Boot it, and offer its updates. Raises NotPlayedError."""
-        self.site.boot(self.vmid, image, self.scenario.name if self.scenario.has_docker else "")
+        self.site.boot(self.vmid, image, self.scenario.name if self.scenario.has_docker else "", self.scenario.docker)
         library = self.site.lab.guest(self.vmid).rootfs / "usr/lib/python3/dist-packages/sample.py"
         library.parent.mkdir(parents=True, exist_ok=True)
         library.write_text((FOLDER / "sample.py").read_text())
