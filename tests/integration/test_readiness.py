@@ -132,6 +132,34 @@ def test_each_other_repository_is_judged_by_its_new_suite_and_its_key(guest: Roo
     assert suites == ["bookworm", "bookworm", "any", "trixie", "trixie", "trixie"]
 
 
+@pytest.mark.parametrize("has_indexes", [True, False])
+def test_a_package_that_the_new_suite_of_its_vendor_lacks_is_named(guest: Root, has_indexes: bool) -> None:
+    install(guest, Deb("db-server", "1"), Deb("db-shell", "1"))
+    publish(guest, "db", "bookworm/8.0", {"db-server": "", "db-shell": ""})
+    publish(guest, "db", "trixie/8.0", {"db-shell": ""})
+    guest.write(f"{SOURCES}/db.list", "deb [trusted=yes] file:/srv/db bookworm/8.0 main\n")
+    if has_indexes:
+        guest.run("apt-get update")
+    before = guest.digest()
+    (text,) = check(guest)[1]["vendor-packages"]
+    assert guest.digest() == before
+    if has_indexes:
+        assert "file:/srv/db trixie/8.0 lacks db-server, which file:/srv/db bookworm/8.0 has." in text
+    else:
+        assert "Neither file:/srv/db trixie/8.0 nor another source has" in text
+
+
+def test_new_servers_and_web_applications_with_a_database_are_named(guest: Root) -> None:
+    install(guest, Deb("mediawiki", "1"), Deb("php8.2-fpm", "1"))
+    starts = "Pre-Depends: init-system-helpers\n"
+    wiki = "Section: web\nDepends: apache2, php8.4-fpm, php-sqlite3\n"
+    new = {"mediawiki": wiki, "apache2": starts, "php8.4-fpm": starts, "php-sqlite3": ""}
+    publish(guest, "debian", "trixie", TRIXIE | new, origin="Debian")
+    checks = {one.name: one for one in check(guest)[0].readiness.checks}
+    assert "newly install and start apache2." in checks["new-servers"].text
+    assert "maintenance/run.php update" in checks["web-application"].remedy
+
+
 def test_the_facts_of_an_untidy_guest_are_read(guest: Root) -> None:
     publish(guest, "debian", "sid", {}, origin="Debian")
     files = {
@@ -143,6 +171,10 @@ def test_the_facts_of_an_untidy_guest_are_read(guest: Root) -> None:
         "/etc/sysctl.d/own.conf": "vm.swappiness = 1\n",
         "/opt/my app/venv/pyvenv.cfg": "home = /usr/bin\n",
         "/opt/uv/pyvenv.cfg": "home = /root/.local/share/uv/python/bin\n",
+        "/usr/local/lib/python3.11/dist-packages/flask-3.0.dist-info/METADATA": "",
+        "/etc/cron.d/report": "CRON_TZ=Europe/Kiev\n#TZ=US/Pacific\nTZ='Europe/Berlin'\n",
+        "/usr/share/zoneinfo/zone.tab": "DE\t+5230+01322\tEurope/Berlin\n",
+        **{f"/usr/share/zoneinfo/{zone}": "" for zone in ("Europe/Kiev", "Europe/Berlin", "US/Pacific")},
         "/run/systemd/system/x": "",
         "/tmp/notes": "keep",
     }
@@ -158,6 +190,8 @@ def test_the_facts_of_an_untidy_guest_are_read(guest: Root) -> None:
         "pins": "a=oldstable",
         "postgresql": "15/main",
         "python-venv": "modules: /opt/my app/venv.",
+        "modules": "dist-packages: flask-3.0.",
+        "time-zone": "tzdata-legacy: Europe/Kiev in /etc/cron.d/report.",
         "tmp": "the 1 file there",
     }
     assert {name: said.get(name, "?") in text for name, (text,) in texts.items()} == dict.fromkeys(said, True), texts

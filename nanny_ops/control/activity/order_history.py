@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, get_args
 
+import msgspec
+
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.activity import store as activity_store
@@ -16,7 +18,7 @@ from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.order import Order
-from nanny_ops.protocol.readiness import ReadinessResult
+from nanny_ops.protocol.readiness import ReadinessReport
 
 #: Kinds of orders that concern machines.
 KINDS = (*get_args(Kind), "playbook", "rollout", "maintenance")
@@ -76,7 +78,8 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         guest_id = guest.id if guest else ""
         state = order.outcome or stopped.get(order.id, order.status)
         text = ""
-        if order.kind == "readiness" and order.result and (checked := order.result_as(ReadinessResult).readiness):
+        if order.kind == "readiness" and (stored := (order.result or {}).get("readiness")):
+            checked = msgspec.convert(stored, ReadinessReport)
             state, text = _READINESS.get(checked.state, checked.state), checked.state_text()
         author, in_batch = authors[order.created_by], bool(order.batch_id)
         named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch, text))

@@ -84,8 +84,8 @@ def _dovecot(trial: ServiceTrial | None) -> Check:
         f"Write a configuration for 2.4 into a file outside /etc/dovecot, from what 'doveconf -n' prints and {guide}."
     )
     deed = (
-        "renames each *.ucf-dist and *.dpkg-dist below /etc/dovecot to its name without that ending, moves files that "
-        "you have added there away, and copies the new one to /etc/dovecot/conf.d/99-local.conf"
+        "renames each *.ucf-dist and *.dpkg-dist below /etc/dovecot to its name without that ending, moves your other "
+        "files for 2.3 away, and copies the new one to /etc/dovecot/conf.d/99-local.conf"
     )
     remedy = f"{first} {repair(deed, 'dovecot')}"
     return found("dovecot", "blocker", text, remedy)

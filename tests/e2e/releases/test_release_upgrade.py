@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.release import readiness
+from nanny_ops.protocol.readiness import ServiceTrial
 from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.support.release_lab import ANY_PHP, DATA, OLD_PHP, ReleaseGuest, add_guest, release_lab
 from tests.support.shells import SHELLS, lent
@@ -55,9 +56,23 @@ def test_the_readiness_is_the_same_with_each_shell_and_awk(site: Site) -> None:
     for shell in SHELLS:
         with lent(site.container(guest.vmid).rootfs, shell):
             checked = readiness.check(guest.target, None)
+        assert ServiceTrial(service="nginx", result="passed") in checked.readiness.trials
         results.append(([check.name for check in checked.readiness.checks], checked.readiness.packages, checked.files))
     assert "php-socket" in results[0][0]
     assert results == [results[0]] * len(SHELLS)
+
+
+def test_a_setting_that_the_new_nginx_rejects_is_found_without_a_change_of_the_guest(site: Site) -> None:
+    guest = add_guest(site.lab, site.post.vmid, ANY_PHP)
+    guest.sh("echo 'ssl off;' >/etc/nginx/conf.d/old.conf; systemctl reload nginx")
+    files = "find /etc /usr /var/lib/dpkg /var/lib/apt /var/tmp -mindepth 1 -printf '%p %C@\\n' | sha256sum"
+    state = f"{files}; cat /run/nginx.pid; findmnt --raw"
+    before = guest.sh(state)
+    code, said = typed(site, "release-upgrade", "check", str(guest.vmid))
+    said = " ".join(said.split())
+    assert (code, "Blocker: configuration" in said) == (0, True), said
+    assert 'unknown directive "ssl" in /etc/nginx/conf.d/old.conf:1' in said
+    assert (guest.sh(state), guest.page()) == (before, f"8.2: {DATA}")
 
 
 def test_a_guest_whose_site_answers_502_afterwards_is_refused_and_with_an_override_rolled_back(site: Site) -> None:

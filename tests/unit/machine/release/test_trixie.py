@@ -9,6 +9,7 @@ from nanny_ops.machine.release.simulation import Simulation
 from nanny_ops.protocol.readiness import CHECKS
 
 SYSTEMD: Rows = {"systemd": [""]}
+GRUB: Rows = {"package": ["ii \tgrub-pc"]}
 PHP: Rows = {"package": ["ii \tphp8.2-common", "ii \tphp8.2-fpm"]}
 
 
@@ -27,7 +28,7 @@ def boot(size: int, free: int) -> Rows:
 @pytest.mark.parametrize(
     ("rows", "found"),
     [
-        ({"package": ["ii \tdovecot-core", "hi \trabbitmq-server"]}, ["dovecot blocker", "rabbitmq blocker"]),
+        ({"package": ["ii \tdovecot-core", "hi \trabbitmq-server"]}, ["rabbitmq blocker", "dovecot blocker"]),
         ({"package": ["rc \tdovecot-core", "ii \tmariadb-server"]}, ["mariadb attention"]),
         ({"cluster": ["15/main", "17/new"]}, ["postgresql attention"]),
         ({"venv": ["/opt/app/venv"], "venv_unfinished": [""]}, ["python-venv attention", "python-venv unknown"]),
@@ -44,6 +45,21 @@ def boot(size: int, free: int) -> Rows:
         (boot(740, 600), []),
         ({"space": ["/boot\t/\t1024\t1"]}, []),
         ({"encrypted": [""], "interface": ["ens18"]}, ["cryptsetup blocker", "interface-names attention"]),
+        ({"venv": ["/opt/app", "/root/.local/pipx/venvs/borg"]}, ["python-venv attention"] * 2),
+        (
+            {"module": ["pip\t/usr/local/lib\ta-1.dist-info", "pip\t/root\tb", "gem\t/var/lib\tc"]},
+            ["modules attention"] * 2,
+        ),
+        ({"old_zone": ["US/Eastern in /etc/crontab"]}, ["time-zone attention"]),
+        (GRUB | {"grub_missing": ["/dev/vda"]}, ["grub-disk blocker"]),
+        (GRUB | {"grub_no_disk": [""]}, ["grub-disk blocker"]),
+        (GRUB | {"grub_no_disk": [""], "grub_unread": [""]}, ["grub-disk unknown"]),
+        ({"grub_no_disk": [""]}, []),
+        (
+            {"plain_crypt": ["data"], "slapd_ciphers": ["/etc/ldap/slapd.conf"]},
+            ["slapd attention", "cryptsetup blocker"],
+        ),
+        ({"package": ["ii \tbacula-director", "ii \tstrongswan-charon"]}, ["bacula attention", "strongswan attention"]),
     ],
 )
 def test_each_breakage_is_found_by_its_facts(rows: Rows, found: list[str]) -> None:
