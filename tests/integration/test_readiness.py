@@ -127,7 +127,7 @@ def test_each_other_repository_is_judged_by_its_new_suite_and_its_key(guest: Roo
         "attention: The key of file:/srv/legacy trixie is only in /etc/apt/trusted.gpg",
         "attention: The key of file:/srv/weak trixie relies on SHA-1, SHA-224 or DSA",
     ]
-    assert list(texts) == ["old-repository"]
+    assert list(texts) == ["old-repository", "vendor-packages"]  # these small suites lack most that is installed
     suites = [line.split()[-2] for line in checked.files[f"{SOURCES}/vendors.list"].after.splitlines()]
     assert suites == ["bookworm", "bookworm", "any", "trixie", "trixie", "trixie"]
 

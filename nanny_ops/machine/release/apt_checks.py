@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from nanny_ops.machine.release import apt_sources
 from nanny_ops.machine.release.apt_files import AptFiles
+from nanny_ops.machine.release.apt_sources import Repository
 from nanny_ops.machine.release.check import found, listed
 from nanny_ops.machine.release.facts import Facts
 from nanny_ops.machine.release.simulation import Move, Simulation, error_of
@@ -130,26 +131,28 @@ def _plan(facts: Facts, simulation: Simulation, move: Move) -> Iterator[Check]:
 def _vendors(facts: Facts, simulation: Simulation, move: Move) -> Iterator[Check]:
     """Yield the installed packages that a vendor's new suite lacks, and that nothing else replaces."""
     staying = facts.states.keys() - {*simulation.installs, *simulation.rows.get("remove", [])}
-    offered = {name for row in simulation.rows.get("new_offer", []) for name in row.partition("\t")[2].split()}
+    ask = f"Ask the vendor whether they run on Debian {move.new_number}. If not, replace them first. If so, add"
+    without_index: list[Repository] = []
     for old, new in sorted(simulation.moved.items()):
         release = simulation.repositories.get(new)
         if old == new or release is None or release.is_debian:
             continue
-        remedy = (
-            f"Ask its vendor whether they run on Debian {move.new_number}. If so, add a source for {old} again "
-            "after the upgrade; if not, replace them first."
-        )
         had = simulation.offered(old, "old")
         if "offers_unread" in simulation.rows:
             text = f"apt did not tell whether {new} has the packages that are installed from {old}."
+            yield found("vendor-packages", "attention", text, "Check again.")
+        elif not had:
+            without_index.append(new)
         elif lost := (had & staying) - simulation.offered(new, "new"):
             text = f"{new} lacks {listed(lost)}, which {old} has. They would stay installed, and get no more fixes."
-        elif not had and (lost := staying - offered - set(facts.all("automatic"))):
-            # The guest has no index of the old suite, so it is unknown where they came from.
-            text = f"Neither {new} nor another source has {listed(lost)}. They would stay, and get no more fixes."
-        else:
-            continue
-        yield found("vendor-packages", "attention", text, remedy, after=True)
+            yield found("vendor-packages", "attention", text, f"{ask} {old} again after the upgrade.", after=True)
+    # Without an index of the old suite it is unknown where a package came from.
+    offered = {name for row in simulation.rows.get("new_offer", []) for name in row.partition("\t")[2].split()}
+    if without_index and (lost := staying - offered - set(facts.all("automatic"))):
+        text = f"Neither {listed(without_index)} nor another source has {listed(lost)}. They would get no more fixes."
+        yield found(
+            "vendor-packages", "attention", text, f"{ask} their old source again after the upgrade.", after=True
+        )
 
 
 def _arrivals(facts: Facts, simulation: Simulation) -> Iterator[Check]:

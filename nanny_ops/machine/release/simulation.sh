@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC2015
+# shellcheck shell=sh disable=SC2154,SC2015,SC2143
 # Simulate a full upgrade. Follows private_apt.sh.
 apt --print-uris update >"$work/wanted" || grep '^E:' "$work/wanted" | head -n 1 | tagged malformed
 apt update >"$work/update" || grep '^E:' "$work/update" | head -n 20 | tagged refresh

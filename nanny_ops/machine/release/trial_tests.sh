@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2046
+# shellcheck shell=sh disable=SC2046,SC2317
 # Test the configuration of some services, inside the copy that trial_copy.sh has made; this script changes files.
 # Follows config_tests.sh. Arguments: "old" or "new", the folder of trial.sh, and the services.
 release=$1 work=$2
@@ -72,6 +72,10 @@ upgrade() {
             [ -e "$work/new$file" ] || [ -L "$work/new$file" ] || rm -f "$file"
         done
         grep -E '^\./(etc|var)/.*/$' "$work/control/$package.list" | while read -r folder; do mkdir -p "$folder"; done
+    done
+    # The scripts of Dovecot's packages write these files anew, in the form of 2.4.
+    for file in /usr/share/dovecot/protocols.d/*.protocol; do
+        [ ! -f "$file" ] || sed -i 's/^protocols = .protocols \(.*\)/protocols {\n\1 = yes\n}/' "$file"
     done
 }
 
