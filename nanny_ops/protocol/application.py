@@ -34,7 +34,6 @@ WHY_LEFT = {
     "label": "its label nanny-ops.update says so",
     "watchtower_label": "its label com.centurylinklabs.watchtower.enable says so",
     "monitor_only": "its label com.centurylinklabs.watchtower.monitor-only says so",
-    "tied_to_label": "its update would also change a service that a label leaves out",
     "outside_data": "it has data outside the snapshot",
     "exception": "held",
     "suspect": "suspected of having broken a guest",
@@ -46,8 +45,10 @@ WHY_LEFT = {
     "major_version": "a new major version of a database",
     "no_room": "not enough disk space",
     "not_pulled": "the pull failed",
+    "not_kept": "a recreation would change more than the image",
     "not_reached": "the order ended before its turn",
     "failed": "the container could not be recreated",
+    "damaged": "the recreation has failed, through no fault of the image",
 }
 
 

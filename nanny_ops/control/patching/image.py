@@ -112,6 +112,11 @@ def changes(tx: Tx, order_id: str) -> list[PackageChange]:
     ]
 
 
+def was_own_fault(report: PatchReport) -> bool:
+    """Return whether the recreation itself has broken a guest, and the node suspects no package either."""
+    return not report.suspects and any(item.why == "damaged" for item in report.images)
+
+
 def pending(tx: Tx, status: Upkeep | None) -> set[str]:
     """Return the images of a guest that may have updates, by their names among packages."""
     return {as_package(item.image) for _, _, item in Guest.of(tx, status).services() if item.may_have_update}

@@ -94,7 +94,8 @@ def install(lab: Lab, address: str) -> None:
         about = {"architecture": "amd64", "labels": _labels(repository, version)}
         images.append({"id": image_id, "digests": [pulled], **about})
         containers.append(_container(service, f"{address}/{image}", image_id))
-    for name, records in (("containers", containers), ("images", images)):
+    config = {"services": {name: {"image": f"{address}/{image}"} for name, (image, _build) in SERVICES.items()}}
+    for name, records in (("containers", containers), ("images", images), ("config", [config])):
         (state / f"docker-{name}").write_text("".join(f"{json.dumps(record)}\n" for record in records))
 
 

@@ -3,9 +3,6 @@
 # the agent's templates. It runs no container, and every other call fails.
 state=${0%/*}/../root/var/lib/simulated
 field() { sed "s/.*\"$1\": \"\([^\"]*\)\".*/\1/" "$state/docker-containers"; }
-for word; do
-  case $word in --file=*) file=${word#*=} ;; esac
-done
 case $* in
   "info --format "*) echo '{"root_dir": "/var/lib/docker"}' ;;
   "ps --all --quiet") field id ;;
@@ -13,7 +10,7 @@ case $* in
   "container inspect --format {\"id\":"*) cat "$state/docker-containers" ;;
   "image inspect --format {\"id\":"*) cat "$state/docker-images" ;;
   "compose version") echo "Docker Compose version 2.26.1 (simulated)" ;;
-  "compose "*" config") cat "$file" ;;
+  "compose "*" config --format=json "*) cat "$state/docker-config" ;;
   "compose "*" --dry-run up "*) field name | sed 's|^/\(.*\)| DRY-RUN MODE -  Container \1  Running|' >&2 ;;
   *) echo "The Docker of the demo is simulated: it lists its images, but cannot $1." >&2; exit 1 ;;
 esac

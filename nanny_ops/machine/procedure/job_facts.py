@@ -43,11 +43,36 @@ class ProjectWork(Struct, frozen=True, kw_only=True):
     """The recreation of one Compose project."""
 
     project: str
-    argv: list[str]
     updates: list[ImageUpdate]
-    #: The ID of each other image that Compose will look at.
-    pins: dict[str, str]
     has_outside_data: bool
+    #: The calls of the functions of ``recreation.sh``, and the containers that they recreate, also in other projects.
+    calls: list[list[str]] = field(default_factory=list)
+    containers: list[str] = field(default_factory=list)
+    #: What an earlier release has recorded in their place: one ``up``, and the ID of each other image that it looks at.
+    argv: list[str] = field(default_factory=list)
+    pins: dict[str, str] = field(default_factory=dict)
+
+
+class Fingerprint(Struct, frozen=True, kw_only=True):
+    """The settings of a container: a hash of each, and the names of those in which it differs from its image."""
+
+    hashes: dict[str, str]
+    own: list[str]
+
+
+class ContainerState(Struct, frozen=True, kw_only=True):
+    """A container just before a recreation."""
+
+    name: str
+    is_up: bool
+    started: str
+    #: By network.
+    addresses: dict[str, list[str]]
+    #: The containers whose addresses it may have cached, and those whose namespaces it shares.
+    uses: list[str]
+    owners: list[str]
+    #: None unless it is to be recreated.
+    settings: Fingerprint | None
 
 
 class NetworkItem(Struct, frozen=True):
@@ -171,6 +196,10 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: The projects to recreate, and the services whose images stay as they are.
     image_work: list[ProjectWork] = field(default_factory=list)
     images_left: list[ImageUpdate] = field(default_factory=list)
+    #: All containers before the recreation; None until they are read.
+    containers_before: list[ContainerState] | None = None
+    #: Whether the recreation itself has failed or done damage, for which no image is to blame.
+    recreation_at_fault: bool = False
     #: How many of those projects were recreated; None until that step has ended.
     projects_done: int | None = None
     #: The images that containers may have got.

@@ -23,7 +23,7 @@ _LEFT_AS_ASKED = frozenset(
 #: Reasons for which the image of a service is left that need somebody to act.
 _IMAGE_TROUBLE = frozenset(
     {"files_missing", "files_differ", "files_unread", "no_compose", "outside_data", "major_version", "no_room"}
-    | {"not_pulled", "failed", "not_reached", "untested", "age_unknown", "tied_to_label"}
+    | {"not_pulled", "failed", "not_reached", "untested", "age_unknown", "not_kept", "damaged"}
 )
 _INSTALLED = frozenset({*GOOD, Outcome.PARTIAL})
 _ROLLBACKS = frozenset({Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED})

@@ -36,8 +36,8 @@ def test_an_untidy_project_matches_its_files_also_after_a_pull_without_up(guest:
         ("off", APP, [first], False),
         ("side", APP, [first], True),
     ]
-    side = found.definitions["shop"]["side"]
-    assert (side.network_of, side.depends_on) == ("db", ["db"])
+    side = found.files[0].definitions["side"]
+    assert (side.shares("service"), list(side.depends_on)) == ({"db"}, ["db"])
     assert "SECRET" not in repr(found)
 
     guest.registry.push("app:latest", f"{IDLE}0")

@@ -43,10 +43,10 @@ def test_a_patch_names_versions_and_leaves_the_containers_whose_labels_say_so(gu
     push("1.1")
     result = node.patch(plan=Plan())
     assert result.outcome == "ok", result.reason
-    left = {"ours": "label", "theirs": "watchtower_label", "watched": "monitor_only", "tied": "tied_to_label"}
-    assert whys(result) == {"app": ""} | left
-    assert [name for name, state in node.containers().items() if state != before[name]] == ["shop-app-1"]
-    (update,) = (item for item in report(result).images if not item.why)
+    left = {"ours": "label", "theirs": "watchtower_label", "watched": "monitor_only"}
+    assert whys(result) == {"app": "", "tied": ""} | left
+    assert {name for name, state in node.containers().items() if state != before[name]} == {"shop-app-1", "shop-tied-1"}
+    update = next(item for item in report(result).images if item.service == "app")
     assert update.describe(rolled_back=False) == "updated from 1.0 to 1.1"
     assert update.link == "https://github.com/shop/app/releases"
 

@@ -125,7 +125,10 @@ def changes_of(tx: Tx, order_id: str) -> list[PackageChange]:
 
 def rank(tx: Tx, patch: StoredOrder, changes: Sequence[PackageChange], looks: Sequence[str] = ()) -> Ranking:
     """Rank changes of a failed patch; ``looks`` are later orders that have checked its target."""
-    named = next((report.suspects for report in _reports(tx, patch, looks) if report.suspects), [])
+    reports = _reports(tx, patch, looks)
+    named = next((report.suspects for report in reports if report.suspects), [])
+    if image.was_own_fault(reports[-1]):
+        changes = []
     versions = [(change.name, change.version) for change in changes]
     return suspect_versions.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))
 

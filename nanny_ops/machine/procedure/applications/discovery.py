@@ -7,7 +7,7 @@ from itertools import islice
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import docker, mounts, origin, registry
 from nanny_ops.machine.procedure.applications.docker import Container, Engine, Image
-from nanny_ops.machine.procedure.applications.files import Definition, Files
+from nanny_ops.machine.procedure.applications.files import Files, examine, split
 from nanny_ops.machine.procedure.applications.origin import Origin
 from nanny_ops.machine.procedure.target_query import run_queries
 from nanny_ops.machine.targets.target import Lxc, Target
@@ -26,9 +26,8 @@ class Found:
     applications: Applications
     engine: Engine = field(default_factory=lambda: Engine(root_dir=""))
     containers: list[Container] = field(default_factory=list)
-    #: By project: the call of Compose with its files, and the services that those define.
-    compose: dict[str, list[str]] = field(default_factory=dict)
-    definitions: dict[str, dict[str, Definition]] = field(default_factory=dict)
+    #: The files that have started what runs.
+    files: list[Files] = field(default_factory=list)
     images: dict[str, Image] = field(default_factory=dict)
     origins: dict[str, Origin] = field(default_factory=dict)
     logins: dict[str, str] = field(default_factory=dict)
@@ -64,31 +63,26 @@ def discover(target: Target, ask: Collection[str] = ()) -> Found:
         return Found(Applications(problem=f"Docker has more than {MAX_SERVICES} containers."))
     if found.containers:
         found.origins = origin.read(target, found.engine, found.images, found.containers)
-        projects = _projects(target, found, has_compose=version.code == 0)
+        projects = _projects(target, found, version.output if version.code == 0 else "")
         found.applications = Applications(projects=_with_answers(target, found, projects, ask))
     return found
 
 
-def _projects(target: Target, found: Found, *, has_compose: bool) -> list[Project]:
+def _projects(target: Target, found: Found, compose_version: str) -> list[Project]:
     groups: dict[tuple[str, str], list[Container]] = {}
     for item in sorted(found.containers, key=lambda item: (item.service, item.name)):
         groups.setdefault(_owner(item), []).append(item)
     members = {key: Files(key[0], groups[key]) for key in sorted(groups)}
-    ours = [files for (_, why), files in members.items() if not why and files.running and has_compose]
-    running = [item for item in found.containers if item.is_running]
-    table, *results = run_queries(target, [mounts.query(running), *(q for files in ours for q in files.queries())])
-    obstacles = {}
-    for files, outline, dry_run in zip(ours, results[::2], results[1::2], strict=True):
-        found.compose[files.name], found.definitions[files.name] = files.compose(), files.definitions(outline)
-        why, reason = files.obstacle(outline, dry_run)
-        if not why and (changed := files.changed(dry_run)):
-            reason = files.drift(changed, run_queries(target, files.hash_queries(found.definitions[files.name])))
-            why = "files_differ" if reason else ""
-        obstacles[files.name] = why, reason
+    if compose_version:
+        parts = (part for (name, why), whole in members.items() if not why for part in split(name, whole.containers))
+        found.files = [part for part in parts if part.running]
+        examine(target, found.files, compose_version)
+    obstacles = {part.name: (part.why, part.reason) for part in found.files if part.why}
+    (table,) = run_queries(target, [mounts.query(item for item in found.containers if item.is_running)])
     mounted = mounts.MountTable(table, is_vm=not isinstance(target, Lxc))
     projects = []
     for (name, manager), files in members.items():
-        why, reason = (manager, "") if manager else obstacles.get(name, ("" if has_compose else "no_compose", ""))
+        why, reason = (manager, "") if manager else obstacles.get(name, ("" if compose_version else "no_compose", ""))
         outside = dict.fromkeys(data for item in files.containers if item.is_running for data in mounted.outside(item))
         project = Project(name=plain(name)[:255], directory=plain(files.labelled.directory)[:1024], why=why)
         services = _services(found, files.containers)

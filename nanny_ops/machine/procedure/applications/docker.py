@@ -167,17 +167,17 @@ def containers_query() -> Query:
     }
     mount = _template({"source": ".Source", "destination": ".Destination", "writable": ".RW"})
     template = _template(fields)[:-1] + ',"mounts":[{{range .Mounts}}' + mount + ",{{end}}null]}"
-    return _inspect_all("container", template, 224 * 1024)
+    return inspect_all("container", template, 224 * 1024)
 
 
 def images_query() -> Query:
     """Return the query for each :class:`Image` that a container uses."""
     fields = {"id": ".Id", "digests": ".RepoDigests", "architecture": ".Architecture", "variant": '(index . "Variant")'}
     fields["identity"] = '(index . "Identity")'
-    return _inspect_all("image", _template(fields)[:-1] + f',"labels":{labels.TEMPLATE}}}', 160 * 1024)
+    return inspect_all("image", _template(fields)[:-1] + f',"labels":{labels.TEMPLATE}}}', 160 * 1024)
 
 
-def _inspect_all(kind: str, template: str, max_output: int) -> Query:
+def inspect_all(kind: str, template: str, max_output: int) -> Query:
     """Return the query for all objects; one may vanish meanwhile, so only a failure of the list counts."""
     script = """
         kind=$1 template=$2; shift 2

@@ -1,145 +1,277 @@
 """The Compose files of a project: how to call Compose with them, and whether they are what runs.
 
-No label has the shell's variables or the profiles of the first ``up``. So Compose says what it would recreate.
+No label has the shell's variables, the profiles or the scale of the first ``up``. Profiles and scale are read from what
+runs, and Compose says what it would recreate. Where its hash proves nothing, the settings themselves are compared.
 """
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from nanny_ops.machine.procedure.applications import docker
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure.applications import docker, inspection, settings
+from nanny_ops.machine.procedure.applications.definition import JOB, Config, Definition
 from nanny_ops.machine.procedure.applications.docker import Container
-from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.machine.procedure.target_query import Query, QueryResult, run_queries
+from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text.plural import first_of
 
 _MISSING = 65
-#: Only the outline of the configuration is printed, since its values have secrets.
-_OUTLINE = f"""
+#: Compose writes warnings beside its result, so its errors are asked for only after a failure.
+_CONFIG = f"""
     files=$1; shift
     IFS=,; set -f
     for file in $files; do [ -e "$file" ] || {{ echo "$file"; exit {_MISSING}; }}; done
-    config=$("$@" config 2>&1) || {{ echo "$config" | tail -n 3; exit 1; }}
-    printf '%s\\n' "$config" | grep -E '^[a-z]+:|^  [^ ]+:$|^    (build|network_mode):'
+    config=$("$@" 2>/dev/null) || {{ "$@" 2>&1 >/dev/null | tail -n 3; exit 1; }}
+    printf '%s\\n' "$config" | sed 's/^ *//'
 """
+_MAX_CONFIG = 220 * 1024
 _CHANGE = re.compile(r"Container (\S+)\s+(?:Recreate|Creating|Stopping|Removing)\b")
+_NEW_NETWORK = re.compile(r"Network (\S+)\s+Remov")
+_ADVICE = "Run 'docker compose up -d' there; variables of your shell belong in the file .env."
+#: The options with which ``up`` neither builds nor pulls, whatever the files say.
+UP = ("up", "--detach", "--no-build", "--pull=never")
 
 
-@dataclass
-class Definition:
-    """What the files say about a service."""
-
-    is_built: bool = False
-    #: The service whose network it shares, if any.
-    network_of: str = ""
-    depends_on: list[str] = field(default_factory=list)
-
-
-@dataclass(frozen=True)
+@dataclass(eq=False)
 class Files:
-    """The files of a project, by the labels of its containers."""
+    """The containers of a project that the same files have started; :func:`examine` fills in the other fields."""
 
     name: str
-    containers: Sequence[Container]
+    containers: list[Container]
+    config: Config = field(default_factory=Config, repr=False)
+    definitions: dict[str, Definition] = field(default_factory=dict)
+    profiles: list[str] = field(default_factory=list)
+    #: What ``docker compose version`` has said.
+    compose_version: str = ""
+    #: A key of ``WHY_LEFT`` if Compose cannot work with the files, with details.
+    why: str = ""
+    reason: str = ""
 
     @property
     def labelled(self) -> Container:
         """Return the container whose labels count: each has those of the ``up`` that created it."""
-        return max(self.containers, key=lambda item: (item.is_running, item.files.count(","), len(item.env_files)))
+        return max(self.containers, key=_rank)
 
     @property
     def running(self) -> list[str]:
         """Return the services that run."""
         return sorted({item.service for item in self.containers if item.is_running})
 
+    def of(self, services: Collection[str]) -> list[Container]:
+        """Return the containers of some services."""
+        return [item for item in self.containers if item.service in services]
+
+    def needed_by(self, services: Iterable[str]) -> set[str]:
+        """Return these services and what must run before them, also a job that must end well, such as a migration.
+
+        A service that was stopped on purpose is needed by none.
+        """
+        found, present, running = set(services), {item.service for item in self.containers}, self.running
+        waiting = list(found)
+        while waiting:
+            for name, tie in self.definitions.get(waiting.pop(), Definition()).depends_on.items():
+                if name not in found and (name in running or (tie.condition == JOB and name in present)):
+                    found.add(name)
+                    waiting.append(name)
+        return found
+
+    @property
+    def active(self) -> set[str]:
+        """Return the services that run, and the jobs that ``up`` runs before them."""
+        return self.needed_by(self.running)
+
     def compose(self) -> list[str]:
-        """Return the call of Compose with the project's name, folder and files, and all of its profiles."""
+        """Return the call of Compose with the project's name, folder, files and profiles."""
         labelled = self.labelled
         arguments = [f"--file={path}" for path in labelled.files.split(",")]
         arguments += [f"--env-file={path}" for path in labelled.env_files.split(",") if path]
-        return [*self._without_files(), *arguments]
+        return [*self.without_files(), *arguments]
 
-    def _without_files(self) -> list[str]:
+    def without_files(self) -> list[str]:
+        """Return that call without its files."""
         directory = self.labelled.directory
         sources = [mount.source for item in self.containers for mount in item.mounts if mount]
         # "~" in a file was the home of whoever started the project.
-        home = re.match(r"/home/[^/]+", directory)
+        homes = [found[0] for path in (directory, *sources) if (found := re.match(r"/home/[^/]+", path))]
         environment = [f"PWD={directory}"]
-        if home and not any(source.startswith("/root/") for source in sources):
-            environment.append(f"HOME={home[0]}")
-        arguments = ["--ansi=never", f"--project-name={self.name}", f"--project-directory={directory}", "--profile=*"]
+        if homes and not any(source.startswith("/root/") for source in sources):
+            environment.append(f"HOME={homes[0]}")
+        arguments = ["--ansi=never", f"--project-name={self.name}", f"--project-directory={directory}"]
+        arguments += [f"--profile={name}" for name in self.profiles]
+        numbered = [item for item in self.containers if re.search(r"[-_]\d+$", item.name)]
+        if numbered and all(item.name.startswith(f"/{self.name}_{item.service}_") for item in numbered):
+            arguments.append("--compatibility")
         return docker.command("compose", *arguments, environment=environment)
 
-    def queries(self) -> list[Query]:
-        """Return the queries whose results :meth:`definitions` and :meth:`changed` read."""
-        outline = ["sh", "-c", _OUTLINE, "sh", self.labelled.files, *self.compose()]
-        up = ["--dry-run", "up", "--detach", "--no-deps", "--no-build", "--pull=never", "--", *self.running]
-        return [docker.with_errors(outline), docker.with_errors([*self.compose(), *up])]
+    def naming(self, services: Collection[str]) -> list[str]:
+        """Return the last arguments of an ``up`` for these services, each with as many containers as it has."""
+        scales = [f"--scale={name}={len(self.of([name]))}" for name in sorted(services) if self.is_scaled(name)]
+        return [*scales, "--", *sorted(services)]
 
-    def definitions(self, outline: QueryResult) -> dict[str, Definition]:
-        """Return the services of the files."""
-        found: dict[str, Definition] = {}
-        section, current = "", Definition()
-        for line in outline.output.splitlines() if outline.code == 0 else ():
-            key, _, value = line.strip().partition(":")
-            if not line.startswith(" "):
-                section = key
-            elif section == "services" and not line.startswith("    "):
-                current = found.setdefault(key.strip("\"'"), Definition())
-            elif section == "services" and key == "build":
-                current.is_built = True
-            elif section == "services" and value.strip().startswith("service:"):
-                current.network_of = value.strip().removeprefix("service:")
-        for item in self.containers:
-            if item.service in found:
-                found[item.service].depends_on = [part.partition(":")[0] for part in item.depends_on.split(",") if part]
-        return found
+    def is_scaled(self, service: str) -> bool:
+        """Return whether a service has another number of containers than the files give it."""
+        defined = self.config.services.get(service, {})
+        return len(self.of([service])) != defined.get("scale", defined.get("deploy", {}).get("replicas", 1))
 
-    def obstacle(self, outline: QueryResult, dry_run: QueryResult) -> tuple[str, str]:
-        """Return why Compose cannot work with the files, as a keyword and details; empty if it can."""
-        if outline.code == _MISSING:
-            return "files_missing", f"{docker.failure(outline)} does not exist."
-        if outline.code != 0 or not outline.complete:
-            return "files_unread", _without_values(docker.failure(outline))
-        if gone := [name for name in self.running if name not in self.definitions(outline)]:
-            return "files_differ", plain(f"They lack {first_of(gone, 3)}.")[:1024]
-        if dry_run.code != 0 or not dry_run.complete:
-            return "files_unread", _without_values(docker.failure(dry_run))
-        return "", ""
+    def leave(self, why: str, reason: str) -> None:
+        """Record why Compose cannot work with the files."""
+        self.why, self.reason = why, plain(reason)[:1024]
 
-    def changed(self, dry_run: QueryResult) -> set[str]:
-        """Return the names of the containers that ``up`` would create, recreate or remove."""
-        return set(_CHANGE.findall(dry_run.output))
 
-    def hash_queries(self, definitions: dict[str, Definition]) -> list[Query]:
-        """Return the queries for :meth:`drift`.
+def split(name: str, containers: Sequence[Container]) -> list[Files]:
+    """Divide the containers of a project by the files that have started them.
 
-        ``config --hash`` differs from the labels for a service with ``env_file`` or a shared network. So it is also
-        run on the resolved configuration, with the ID of the container in place of its service, as ``up`` does.
-        """
-        ids = {item.service: item.id for item in self.containers}
-        shared = {item.network_of for item in definitions.values()} & ids.keys()
-        edits = ";".join(
-            f"s/^    network_mode: service:{name}$/    network_mode: container:{ids[name]}/"
-            for name in sorted(shared)
-            if re.fullmatch(r"[\w.-]+", name) and ids[name].isalnum()
-        )
-        again = [*self._without_files(), "--file=-", "config", "--hash=*"]
-        script = f"{shlex.join([*self.compose(), 'config'])} | sed {shlex.quote(edits)} | {shlex.join(again)}"
-        return [docker.with_errors([*self.compose(), "config", "--hash=*"]), docker.with_errors(["sh", "-c", script])]
+    Several files of one folder, and folders of one name, make one project. A container from before an override file was
+    added keeps its shorter list of files, and belongs to the longer one.
+    """
+    found: list[Files] = []
+    for item in sorted(containers, key=_rank, reverse=True):
+        if same := next((files for files in found if _is_within(item, files.labelled)), None):
+            same.containers.append(item)
+        else:
+            found.append(Files(name, [item]))
+    return found
 
-    def drift(self, changed: set[str], hashes: Sequence[QueryResult]) -> str:
-        """Return a sentence on the containers that differ from the files; empty if only their images are newer.
 
-        ``up`` also recreates a container whose tag has moved, after a pull by hand or for another project.
-        """
-        known = {tuple(line.split()) for result in hashes for line in result.output.splitlines()}
-        same = {item.name.lstrip("/") for item in self.containers if (item.service, item.config_hash) in known}
-        if not (differing := sorted(changed - same)):
-            return ""
-        advice = "Run 'docker compose up -d' there; variables of your shell belong in the file .env."
-        return plain(f"Compose would recreate {first_of(differing, 3)}."[:900] + f" {advice}")
+def _rank(item: Container) -> tuple[bool, int, int]:
+    return item.is_running, item.files.count(","), len(item.env_files)
+
+
+def _is_within(item: Container, other: Container) -> bool:
+    has_its_files = set(item.files.split(",")) <= set(other.files.split(","))
+    return item.directory == other.directory and has_its_files and item.env_files in ("", other.env_files)
+
+
+def examine(target: Target, everything: Sequence[Files], compose_version: str) -> None:
+    """Read the files, and find out whether they are what runs."""
+    for files, result in zip(everything, run_queries(target, [*map(_config_query, everything)]), strict=True):
+        files.compose_version = compose_version.strip()
+        _read(target, files, result)
+    readable = [files for files in everything if not files.why]
+    for files, result in zip(readable, run_queries(target, [*map(_dry_run_query, readable)]), strict=True):
+        if result.code != 0 or not result.complete:
+            files.leave("files_unread", _without_values(docker.failure(result)))
+        elif network := _NEW_NETWORK.search(result.output):
+            files.leave("files_differ", f"Compose would recreate the network {network[1][:255]}. {_ADVICE}")
+        elif changed := set(_CHANGE.findall(result.output)):
+            _compare(target, files, changed)
+
+
+def _config_query(files: Files, *options: str) -> Query:
+    """Name the services, which enables their profiles; other profiles may have the same names, or lack a file."""
+    call = [*files.compose(), "config", "--format=json", *(options or ["--", *files.running])]
+    argv = ["sh", "-c", _CONFIG, "sh", files.labelled.files, *call]
+    return Query(argv=argv, seconds=docker.SECONDS, max_output=_MAX_CONFIG)
+
+
+def _dry_run_query(files: Files) -> Query:
+    up = ["--dry-run", *UP, "--no-start", "--no-deps", *files.naming(files.active)]
+    return docker.with_errors([*files.compose(), *up], 32 * 1024)
+
+
+def _read(target: Target, files: Files, result: QueryResult) -> None:
+    if result.code == 1:  # a service may depend on one whose profile only the command line has enabled
+        files.profiles = ["*"]
+        (model,) = run_queries(target, [_config_query(files, "--no-interpolate", "--no-consistency")])
+        if (known := _profiles_in(model)) is not None:
+            files.profiles = _profiles_for(known, files)
+        (result,) = run_queries(target, [_config_query(files)])
+    if result.code == _MISSING:
+        files.leave("files_missing", f"{docker.failure(result)} does not exist.")
+    elif gone := re.search(r"^no such service: (\S+)", result.output, re.MULTILINE):
+        files.leave("files_differ", f"They lack {gone[1]}.")
+    elif not result.complete:
+        files.leave("files_unread", "Its configuration is too long.")
+    elif result.code != 0:
+        files.leave("files_unread", _without_values(docker.failure(result)))
+    else:
+        try:
+            files.config = Config.parse(result.output)
+        except MachineError as error:
+            files.leave("files_unread", error.message)
+        files.definitions = files.config.definitions()
+        known = {name: item.profiles for name, item in files.definitions.items()}
+        files.profiles = files.profiles or _profiles_for(known, files)
+
+
+def _profiles_in(model: QueryResult) -> dict[str, list[str]] | None:
+    try:
+        return {name: item.profiles for name, item in Config.parse(model.output).definitions().items()}
+    except MachineError:
+        return None
+
+
+def _profiles_for(profiles: Mapping[str, Sequence[str]], files: Files) -> list[str]:
+    """Return few profiles that enable what runs and what that depends on, and as few other services as can be."""
+    present = {item.service for item in files.containers}
+    used = files.of(files.running)
+    wanted = {item.service for item in used} | {name for item in used for name in _depends_on(item)}
+    wanted |= files.definitions.keys()
+    chosen: list[str] = []
+    for name in sorted(wanted & profiles.keys(), key=lambda name: (len(profiles[name]), name)):
+        if profiles[name] and not set(chosen).intersection(profiles[name]):
+            absent = [one for other, its in profiles.items() if other not in present for one in its]
+            chosen.append(min(profiles[name], key=absent.count))
+    return chosen
+
+
+def _depends_on(item: Container) -> set[str]:
+    return {part.partition(":")[0] for part in item.depends_on.split(",") if part}
+
+
+def _compare(target: Target, files: Files, changed: set[str]) -> None:
+    """Tell edited files from the other reasons for which ``up`` recreates, such as a tag that has moved."""
+    active = files.of(files.active)
+    touched = [item for item in active if item.name.lstrip("/") in changed]
+    if len(touched) < len(changed):  # Compose calls a container by another name than Docker, or creates one
+        touched = active
+    results = run_queries(target, _hash_queries(files))
+    hashes = {tuple(line.split()) for result in results for line in result.output.splitlines()}
+    if not (doubtful := [item for item in touched if (item.service, item.config_hash) not in hashes]):
+        return
+    try:
+        inspected = inspection.containers(target, [item.id for item in doubtful])
+    except MachineError as error:
+        files.leave("files_unread", error.message)
+        return
+    differing = []
+    for item in doubtful:
+        names = settings.against_files(inspected[item.id], files.config, item.service)
+        names += settings.unmet(files.config.services[item.service], inspected[item.id])
+        if names or _is_comparable(files, item):
+            differing.append(item.name.lstrip("/") + (f" ({first_of(names, 3)})" if names else ""))
+    if differing:
+        files.leave("files_differ", f"Compose would recreate {first_of(differing, 3)}."[:900] + f" {_ADVICE}")
+
+
+def _hash_queries(files: Files) -> list[Query]:
+    """Before Compose 5, ``config --hash`` ignores ``env_file``; so it is also run on the resolved configuration."""
+    services = sorted(files.active)
+    wanted = f"--hash={','.join(services)}"
+    resolved = shlex.join([*files.compose(), "config", "--", *services])
+    script = f"{resolved} | {shlex.join([*files.without_files(), '--file=-', 'config', wanted])}"
+    return [
+        docker.with_errors(argv, 32 * 1024) for argv in ([*files.compose(), "config", wanted], ["sh", "-c", script])
+    ]
+
+
+def _is_comparable(files: Files, item: Container) -> bool:
+    """Return whether another hash than that of a container proves that the files have changed.
+
+    The hash depends on the version of Compose, on the IDs of other containers, and in old versions on the dependencies
+    that ``up`` was told to look at.
+    """
+    definition = files.definitions[item.service]
+    is_same_version = _release(item.compose_version) == _release(files.compose_version) != ""
+    return is_same_version and not definition.refers_to and _depends_on(item) == definition.depends_on.keys()
+
+
+def _release(text: str) -> str:
+    """Return the number of a version; some builds of Compose have none."""
+    return found[0] if (found := re.search(r"\d+\.\d+\.\d+", text)) else ""
 
 
 def _without_values(text: str) -> str:

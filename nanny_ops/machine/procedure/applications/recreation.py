@@ -1,81 +1,103 @@
 """Recreate the containers whose images have changed, by a script that outlives its supervisor as a patch's does.
 
 Compose is told each service by name: a plain ``up`` would start what was stopped on purpose, and ``down`` would lose
-anonymous volumes.
+anonymous volumes. It first creates exactly the containers that must be new, whatever its version makes of the others'
+hashes. They then get what their predecessors were given by hand, and a second ``up`` starts them in order.
 """
 
 import hashlib
-import re
 import shlex
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 from nanny_ops.machine.launch.integrity import sealed
-from nanny_ops.machine.procedure.applications import docker
+from nanny_ops.machine.procedure.applications import docker, inspection, keeping, ties
 from nanny_ops.machine.procedure.applications.discovery import Found
+from nanny_ops.machine.procedure.applications.files import UP
+from nanny_ops.machine.procedure.applications.inspection import Member
+from nanny_ops.machine.procedure.applications.ties import Wave
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.system.shebang import parse as parse_shebang
 from nanny_ops.machine.targets.script_run import RunResult
-from nanny_ops.machine.targets.target import Call
+from nanny_ops.machine.targets.target import Call, Target
+from nanny_ops.protocol import image_name
 from nanny_ops.protocol.application import ImageUpdate, Project
 
 NAME = "images"
-_UP = ("up", "--detach", "--no-deps", "--no-build", "--pull=never", "--")
 
 
-@dataclass(frozen=True)
-class Ties:
-    """How the services of a project depend on each other; each table is by the service that has the tie."""
+@dataclass
+class Planner:
+    """Plans the work for one project after another, in the order in which the script does it."""
 
-    running: set[str]
-    #: What must run before it, with the jobs that must have ended well, such as a migration.
-    needs: dict[str, set[str]]
-    #: Whose network it shares, or after whose restart it wants to be restarted.
-    follows: dict[str, set[str]]
+    target: Target
+    found: Found
+    #: By project and service, the images that earlier work has given.
+    given: dict[tuple[str, str], str] = field(default_factory=dict)
 
-    @classmethod
-    def of(cls, found: Found, project: Project) -> "Ties":
-        """Read them from the labels and files of a project; a service that was stopped on purpose has none."""
-        running, defined = {item.name for item in project.services if item.running}, found.definitions[project.name]
-        ties = cls(running, {name: set() for name in defined}, {name: set() for name in defined})
-        for item in found.containers:
-            if item.project != project.name or item.service not in defined:
-                continue
-            for name, condition, restarts in re.findall(r"([^,:]+):(\w+)(?::(\w+))?", item.depends_on):
-                if name in running or (condition == "service_completed_successfully" and name in defined):
-                    ties.needs[item.service].add(name)
-                if restarts == "true" and item.service in running:
-                    ties.follows[item.service].add(name)
-            if item.service in running and (shared := defined[item.service].network_of):
-                ties.follows[item.service].add(shared)
-                ties.needs[item.service] |= {shared} & running
-        return ties
+    @cached_property
+    def members(self) -> list[Member]:
+        """Return all containers. Raises MachineError."""
+        return inspection.members(self.target)
 
-    def jobs(self) -> set[str]:
-        """Return the services that do not run, and that ``up`` runs before one that does."""
-        return _reach(self.running, self.needs) - self.running
+    def work_for(self, project: Project, updates: Sequence[ImageUpdate]) -> ProjectWork | None:
+        """Return the work for the new images of a project; None if no running service has one.
 
-    def named(self, changed: Collection[str]) -> set[str]:
-        """Return what Compose is told for some changed services: those, what follows them, and what all that needs."""
-        followers = {name: {other for other in self.follows if name in self.follows[other]} for name in self.needs}
-        return _reach(_reach(self.running.intersection(changed), followers), self.needs)
+        Raises MachineError with what a recreation could not keep.
+        """
+        waves, chosen = list[Wave](), list[ImageUpdate]()
+        for files in (files for files in self.found.files if files.name == project.name):
+            first = Wave.of(files, {item.service for item in updates if files.of([item.service])})
+            if first.services:
+                its = ties.waves(first, self.found.files, self.members)
+                warning = ties.stranded(its, self.members)
+                new = (item for item in updates if item.service in first.services)
+                chosen += [replace(item, reason=f"{item.reason} {warning}".strip()[:1024]) for item in new]
+                waves += its
+        if not chosen:
+            return None
+        given = self.given | {(item.project, item.service): item.image_id for item in chosen}
+        calls = [["move", item.image_id, item.image] for item in chosen]
+        calls += [["halt", name] for wave in reversed(waves) for name in wave.sharing_processes(self.members)]
+        calls += [call for wave in waves for call in self._calls(wave, given)]
+        self.given = given
+        names = sorted({item.name.lstrip("/") for wave in waves for item in wave.files.of(wave.services)})
+        return ProjectWork(
+            project=project.name, updates=chosen, calls=calls, containers=names, has_outside_data=bool(project.outside)
+        )
+
+    def _calls(self, wave: Wave, given: dict[tuple[str, str], str]) -> Iterator[list[str]]:
+        files, kept = wave.files, keeping.plan(self.target, wave.files, wave.services)
+        needed = files.needed_by(wave.services)
+        pins = {
+            item.service: ["pin", given.get((files.name, item.service), item.image_id), str(name)]
+            for item in files.of(needed)
+            if (name := image_name.parse(item.image)) and not name.digest
+        }
+        yield ["within", files.name]
+        yield from kept.before
+        yield from (pins[name] for name in sorted(pins.keys() - wave.services))
+        for group in _groups(wave, pins):
+            yield from (pins[name] for name in group if name in pins)
+            has_more = any(files.definitions[name].depends_on.keys() - set(group) for name in group)
+            create = [*files.compose(), *UP, "--no-start", "--force-recreate", "--no-deps", *files.naming(group)]
+            yield ["create", str(len(files.of(group)) if has_more else 0), *create]
+        yield from kept.after
+        yield ["up", *files.compose(), *UP, "--no-recreate", "--no-deps", *files.naming(needed)]
+        yield ["unpin"]
 
 
-def work_for(found: Found, project: Project, ties: Ties, updates: Sequence[ImageUpdate]) -> ProjectWork | None:
-    """Return the work for the new images of a project; None if no running service has one."""
-    present = {item.name: item for item in project.services}
-    named = sorted(ties.named([item.service for item in updates]) & present.keys())
-    updates = [item for item in updates if item.service in named]
-    moved = {item.image for item in updates}
-    others = (present[name] for name in named if present[name].why != "pinned")
-    pins = {item.image: item.image_id for item in others if item.image not in moved}
-    argv = [*found.compose[project.name], *_UP, *named]
-    work = ProjectWork(
-        project=project.name, argv=argv, updates=updates, pins=pins, has_outside_data=bool(project.outside)
-    )
-    return work if updates else None
+def _groups(wave: Wave, pins: dict[str, list[str]]) -> list[list[str]]:
+    """Return the services that are created together: each alone if two of one tag must get different images."""
+    wanted = {(pins[name][2], pins[name][1]) for name in wave.services & pins.keys()}
+    if len(dict(wanted)) == len(wanted):
+        return [sorted(wave.services)]
+    graph = {name: wave.files.definitions[name].refers_to & wave.services for name in sorted(wave.services)}
+    return [[name] for name in TopologicalSorter(graph).static_order()]
 
 
 def run(context: JobContext, works: Sequence[ProjectWork], *, was_begun: bool) -> RunResult:
@@ -103,11 +125,19 @@ def run(context: JobContext, works: Sequence[ProjectWork], *, was_begun: bool) -
 
 def projects_done(context: JobContext) -> int:
     """Return how many projects the script has finished."""
+    return len({line for line in _lines(context) if line.startswith(b"done ")})
+
+
+def is_at_fault(context: JobContext) -> bool:
+    """Return whether the script has failed in a way that no image causes."""
+    return b"at fault" in _lines(context)
+
+
+def _lines(context: JobContext) -> list[bytes]:
     try:
-        lines = (context.directory / f"{NAME}.stdout").read_bytes().splitlines()
+        return (context.directory / f"{NAME}.stdout").read_bytes().splitlines()
     except OSError:
-        return 0
-    return len({line for line in lines if line.startswith(b"done ")})
+        return []
 
 
 def _script(works: Sequence[ProjectWork]) -> str:
@@ -116,15 +146,13 @@ def _script(works: Sequence[ProjectWork]) -> str:
         f'docker() {{ {shlex.join(docker.command())} "$@"; }}',
     ]
     for number, work in enumerate(works):
-        calls = [["pin", image_id, name] for name, image_id in work.pins.items()]
-        calls += [["move", item.image_id, item.image] for item in work.updates]
-        calls += [["up", *work.argv], ["unpin"], *(["has", item.service, item.image_id] for item in work.updates)]
-        lines += [f"project={shlex.quote(work.project)}", *map(shlex.join, calls), f"echo done {number}"]
+        calls = [*(work.calls or _earlier_calls(work)), ["within", work.project]]
+        calls += [["has", item.service, item.image_id] for item in work.updates]
+        lines += [*map(shlex.join, calls), f"echo done {number}"]
     return "\n".join([*lines, "echo '[]'", ""])
 
 
-def _reach(names: Iterable[str], edges: Mapping[str, set[str]]) -> set[str]:
-    found = set(names)
-    while more := {other for name in found for other in edges.get(name, ())} - found:
-        found |= more
-    return found
+def _earlier_calls(work: ProjectWork) -> list[list[str]]:
+    """Return the calls for work that an earlier release has planned, before the agent was upgraded."""
+    calls = [["within", work.project], *(["pin", image_id, name] for name, image_id in work.pins.items())]
+    return [*calls, *(["move", item.image_id, item.image] for item in work.updates), ["up", *work.argv], ["unpin"]]

@@ -3,15 +3,15 @@
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.applications import discovery, pull, recreation, removal
+from nanny_ops.machine.procedure.applications import aftercare, discovery, pull, recreation, removal
 from nanny_ops.machine.procedure.applications.discovery import Found
 from nanny_ops.machine.procedure.applications.fetch import Fetcher
-from nanny_ops.machine.procedure.applications.recreation import Ties
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.protocol import image_label, image_name
 from nanny_ops.protocol.application import MAX_SERVICES, ImagePlan, ImageUpdate, Project, Service
+from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -34,7 +34,7 @@ def pull_images(context: JobContext) -> str:
         context.notes.append(f"No image was updated. {problem}")
         raise Skip(problem)
     fetcher = Fetcher(context, context.job.images, found, context.pace.tick() + context.job.timeout_seconds)
-    puller = _Puller(context, context.job.images, found, fetcher)
+    puller = _Puller(context, context.job.images, found, fetcher, recreation.Planner(context.target, found))
     works = [work for project in found.applications.projects if (work := puller.prepare(project))]
     context.journal.note(image_work=works, images_left=puller.left)
     count = len({item.image for work in works for item in work.updates})
@@ -48,17 +48,38 @@ def recreate(context: JobContext) -> None:
     was_begun = context.journal.begun(RECREATE)
     if not works or context.journal.ended(RECREATE) is not None or (context.cancelled and not was_begun):
         return
+    context.attempt(RECREATE, lambda: _recreate(context, works, was_begun=was_begun))
 
-    def work() -> str:
-        result = recreation.run(context, works, was_begun=was_begun)
-        done = len(works) if result.outcome in GOOD else min(recreation.projects_done(context), len(works) - 1)
-        context.remember(projects_done=done, changed_images=_updates(works[: done + 1]))
-        if done < len(works):
-            outcome = Outcome.CANCELLED if result.outcome is Outcome.CANCELLED else Outcome.UNHEALTHY
-            raise StepFailed(outcome, f"The project {works[done].project} could not be recreated. {result.reason}")
-        return f"Recreated: {_names(_updates(works))}."
 
-    context.attempt(RECREATE, work)
+def _recreate(context: JobContext, works: list[ProjectWork], *, was_begun: bool) -> str:
+    """Run the script between two looks at the containers. Raises StepFailed."""
+    target, salt, before = context.target, context.job.job_id, context.journal.facts.containers_before
+    if before is None:
+        try:
+            before = aftercare.record(target, {name for work in works for name in work.containers}, salt)
+        except MachineError as error:
+            context.remember(projects_done=0, recreation_at_fault=True)
+            raise StepFailed(Outcome.UNHEALTHY, f"No container was recreated. {error.message}") from error
+        context.remember(containers_before=before)
+    result = recreation.run(context, works, was_begun=was_begun)
+    done = len(works) if result.outcome in GOOD else min(recreation.projects_done(context), len(works) - 1)
+    context.remember(projects_done=done, changed_images=_updates(works[: done + 1]))
+    if done < len(works):
+        outcome = Outcome.CANCELLED if result.outcome is Outcome.CANCELLED else Outcome.UNHEALTHY
+        reason = f"The project {works[done].project} could not be recreated. {result.reason}"
+        raise _own_fault(context, reason) if recreation.is_at_fault(context) else StepFailed(outcome, reason)
+    try:
+        restarted = aftercare.check(target, before, salt)
+    except MachineError as error:
+        raise _own_fault(context, f"The recreation has not kept the containers: {error.message}") from error
+    again = f" Restarted, for an address that has changed: {first_of(restarted, 5)}." if restarted else ""
+    return f"Recreated: {_names(_updates(works))}.{again}"
+
+
+def _own_fault(context: JobContext, reason: str) -> StepFailed:
+    """Return the failure of a recreation, and keep the watch from suspecting the images."""
+    context.remember(recreation_at_fault=True, changed_images=[])
+    return StepFailed(Outcome.UNHEALTHY, f"{reason.rstrip('.')}. No image is to blame.")
 
 
 def failure(context: JobContext) -> tuple[Outcome, str] | None:
@@ -77,9 +98,9 @@ def tidy(context: JobContext) -> None:
 
 def outside_data(context: JobContext) -> list[str]:
     """Return the projects whose new code may have changed data outside the snapshot."""
-    if not context.journal.begun(RECREATE):
-        return []
     facts = context.journal.facts
+    if not context.journal.begun(RECREATE) or (facts.recreation_at_fault and facts.containers_before is None):
+        return []
     begun = facts.image_work
     if facts.projects_done is not None:  # else any of them may have been reached
         begun = begun[: facts.projects_done + 1]
@@ -94,6 +115,8 @@ def results(context: JobContext) -> list[ImageUpdate]:
     if failed := failure(context):
         found += [replace(item, why="failed", reason=failed[1][:1024]) for item in _updates(works[done : done + 1])]
         done += 1
+    if failed and context.journal.facts.recreation_at_fault:
+        found = [replace(item, why="damaged", reason=failed[1][:1024]) for item in found]
     found += [replace(item, why="not_reached", reason="") for item in _updates(works[done:])]
     return [*found, *context.journal.facts.images_left][:MAX_SERVICES]
 
@@ -113,30 +136,6 @@ def _names(updates: list[ImageUpdate]) -> str:
     return first_of([f"{item.project}/{item.service}" for item in updates], 5)
 
 
-def _sparing_opted_out(project: Project, ties: Ties, updates: list[ImageUpdate]) -> list[ImageUpdate]:
-    """Leave the updates that would give another image to a service with a label against that.
-
-    Compose gives one image to all services of a tag that it is told, and it is told those that are tied to an update.
-    """
-    new = {item.service: item.image_id for item in updates if not item.why}
-    named = ties.named(new)
-    told = [item for item in project.services if item.name in named]
-    at_risk = {
-        item.name
-        for item in told
-        for other in told
-        if item.opt_out and other.image == item.image and new.get(other.name, other.image_id) != item.image_id
-    }
-    found = []
-    for item in updates:
-        if not item.why and (spared := sorted(at_risk & ties.named([item.service]))):
-            reason = f"It is tied to {first_of(spared, 3)}, whose tag another service has too."
-            found.append(replace(item, why="tied_to_label", reason=reason))
-        else:
-            found.append(item)
-    return found
-
-
 @dataclass
 class _Puller:
     """Decides about each service."""
@@ -145,12 +144,12 @@ class _Puller:
     plan: ImagePlan
     found: Found
     fetcher: Fetcher
+    planner: recreation.Planner
     left: list[ImageUpdate] = field(default_factory=list)
 
     def prepare(self, project: Project) -> ProjectWork | None:
         """Return the work for a project, and note the services that are left. Raises StepFailed."""
-        ties = None if project.why or project.name not in self.found.compose else Ties.of(self.found, project)
-        jobs = ties.jobs() if ties else set()
+        jobs = {name for files in self.found.files if files.name == project.name for name in files.active}
         services = [replace(item, running=True) if item.name in jobs else item for item in project.services]
         updates = [self._decide(project, item) for item in services]
         # Services of one image have one tag, so none may get what another must not.
@@ -158,12 +157,15 @@ class _Puller:
         for number, item in enumerate(updates):
             if not item.why and (other := barred.get(item.image)):
                 updates[number] = replace(item, why=other.why, reason=other.reason)
-        if ties:
-            updates = _sparing_opted_out(project, ties, updates)
-        new = [item for item in updates if not item.why]
-        work = recreation.work_for(self.found, project, ties, new) if ties else None
-        chosen = work.updates if work else []
-        self.left += [replace(item, why=item.why or "stopped") for item in updates if item not in chosen]
+        work, why, reason = None, "stopped", ""
+        try:
+            if new := [item for item in updates if not item.why]:
+                work = self.planner.work_for(project, new)
+        except MachineError as error:
+            why, reason = "not_kept", plain(error.message)[:1024]
+        chosen = {item.service for item in work.updates} if work else set()
+        others = (item for item in updates if item.service not in chosen)
+        self.left += [item if item.why else replace(item, why=why, reason=reason) for item in others]
         return work
 
     def _decide(self, project: Project, service: Service) -> ImageUpdate:

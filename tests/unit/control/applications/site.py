@@ -40,6 +40,8 @@ class Site:
         self.sim, self.runs, self.newest, self.bad = sim, dict.fromkeys(names, ONE), TWO, ""
         self.with_packages: set[str] = set()
         self.problem = ""
+        #: Whether the recreation itself breaks the guest.
+        self.damages = False
         #: Further fields of each project, of its service, and of an update of that.
         self.project: dict[str, Any] = {}
         self.service: dict[str, Any] = {}
@@ -58,6 +60,7 @@ class Site:
             report = replace(report, applications=None if report.rolled_back else self._applications(name, plan))
         if name in self.with_packages:
             done = ResultMetadata(operation_id=job.order.id, success=True, claim="c", report=report)
+            done = replace(done, success=False, outcome=outcome) if report.rolled_back else done
             return replace(done, package_list=[PackageChange(name="tls", version="2")])
         success = outcome != "rolled_back"
         return ResultMetadata(operation_id=job.order.id, success=success, outcome=outcome, claim="c", report=report)
@@ -128,6 +131,8 @@ class Site:
             return PatchReport(images=[update]), "nothing_to_do"
         snapshot = Protection(kind="snapshot", name=f"nanny-{job.order.id[-8:]}", made_at=stamp(job.start))
         report = PatchReport(images=[update], protection=snapshot)
+        if self.damages:
+            return replace(report, images=[replace(update, why="damaged")], rolled_back=True), "rolled_back"
         if digest == self.bad:
             suspects = [Suspect(name=as_package(APP), version=digest, why="unit")]
             return replace(report, rolled_back=True, suspects=suspects), "rolled_back"

@@ -9,6 +9,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.patching import hold_admin, prune
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.prune import PruneSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import ValidationFailed
@@ -104,6 +105,15 @@ def test_a_digest_that_was_rolled_back_is_held_for_all_until_there_is_a_newer_on
     site.newest = THREE
     site.patch(**terms)
     assert set(site.runs.values()) == {THREE}
+
+
+def test_a_rollback_for_damage_of_the_recreation_holds_neither_an_image_nor_a_package(site: Site) -> None:
+    site.damages, site.with_packages = True, set(site.runs)
+    site.check()
+    first = site.patch(after_failure="continue")
+    assert site.sim.targets(first)["test"].outcome == "rolled_back"
+    histories = site.sim.database.read_now(lambda tx: failure_history.of_team(tx, TEAM)).values()
+    assert {(item.in_a_row, len(item.search.held)) for item in histories} == {(1, 0)}
 
 
 def test_data_outside_the_snapshot_is_named_and_needs_acceptance(site: Site) -> None:
