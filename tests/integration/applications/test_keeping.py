@@ -51,7 +51,7 @@ def test_containers_of_other_projects_follow_the_one_whose_namespaces_they_share
     guest.sh(f"docker create --name idle --network container:vpn {REGISTRY}/client; docker exec vpn touch /state/kept")
     before = node.containers()
     push(guest, "2", "vpn", "client")
-    guest.sh(f"docker pull {REGISTRY}/client")
+    guest.sh(f"docker tag {REGISTRY}/client client:old; docker pull {REGISTRY}/client")
     result = node.patch(held=["image:*/client"])
     assert (result.outcome, whys(result)["vpn"]) == ("ok", ""), result.reason
     assert report(result).watch.result == "healthy"

@@ -15,6 +15,7 @@ _INSPECTED = (
     '{"id":{{json .Id}},"name":{{json .Name}},"image_id":{{json .Image}},"config":{{json .Config}},'
     '"host":{{json .HostConfig}},"mounts":{{json .Mounts}},"networks":{{json .NetworkSettings.Networks}}}'
 )
+_WHAT_EXISTS = """exec "$@" 2>&1 | grep -iv '^error.*no such'; exit 0"""
 _IMAGE = '{"id":{{json .Id}},"config":{{json .Config}}}'
 _LABELS = {"project": "project", "service": "service", "number": "container-number", "oneoff": "oneoff"}
 _MEMBER = (
@@ -42,8 +43,9 @@ class Inspected:
     host: dict[str, Any] = field(default_factory=dict)
     mounts: list[dict[str, Any]] | None = None
     networks: dict[str, dict[str, Any]] | None = None
-    #: The ``config`` of its image.
+    #: The ``config`` of its image. On the containerd store a pull can remove an image in use; then this is its own.
     defaults: dict[str, Any] = field(default_factory=dict)
+    has_image: bool = True
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -108,17 +110,22 @@ def members(target: Target) -> list[Member]:
 
 def containers(target: Target, ids: Iterable[str]) -> dict[str, Inspected]:
     """Return some containers by their IDs. Raises MachineError, also if one is gone."""
-    found = _inspect(target, "container", _INSPECTED, sorted(set(ids)))
+    wanted = sorted(set(ids))
+    found = _inspect(target, "container", _INSPECTED, wanted)
+    if found.keys() != set(wanted):
+        raise MachineError("Docker cannot be read: a container has just been removed.")
     images = _inspect(target, "image", _IMAGE, sorted({item.image_id for item in found.values()}))
-    return {key: replace(item, defaults=images[item.image_id].config or {}) for key, item in found.items()}
+    return {
+        key: replace(item, defaults=images.get(item.image_id, item).config or {}, has_image=item.image_id in images)
+        for key, item in found.items()
+    }
 
 
 def _inspect(target: Target, kind: str, template: str, ids: Sequence[str]) -> dict[str, Inspected]:
-    queries: list[Query] = [
-        docker.with_errors(docker.command(kind, "inspect", "--format", template, *ids[at : at + _AT_ONCE]), _MAX_OUTPUT)
+    """Return those of the objects that exist; any other error of Docker is no record. Raises MachineError."""
+    call = ["sh", "-c", _WHAT_EXISTS, "sh", *docker.command(kind, "inspect", "--format", template)]
+    queries = [
+        Query(argv=[*call, *ids[at : at + _AT_ONCE]], seconds=docker.SECONDS, max_output=_MAX_OUTPUT)
         for at in range(0, len(ids), _AT_ONCE)
     ]
-    found = {item.id: item for result in run_queries(target, queries) for item in docker.records(result, Inspected)}
-    if found.keys() != set(ids):
-        raise MachineError(f"Docker cannot be read: it has not described each {kind}.")
-    return found
+    return {item.id: item for result in run_queries(target, queries) for item in docker.records(result, Inspected)}

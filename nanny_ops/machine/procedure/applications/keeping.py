@@ -33,7 +33,7 @@ class Kept:
     after: list[list[str]] = field(default_factory=list)
 
 
-def plan(target: Target, files: Files, services: Collection[str]) -> Kept:
+def plan(target: Target, files: Files, services: Collection[str], updated: Collection[str]) -> Kept:
     """Return what keeps the containers of some services as they are. Raises MachineError with what cannot be kept."""
     containers = files.of(services)
     for item in containers:
@@ -42,6 +42,8 @@ def plan(target: Target, files: Files, services: Collection[str]) -> Kept:
     inspected = inspection.containers(target, [item.id for item in containers])
     pairs = [(item.service, inspected[item.id]) for item in containers]
     for service, one in pairs:
+        if not one.has_image and service not in updated:
+            raise MachineError(f"{one.name.lstrip('/')} must be recreated too, and a pull has removed its image.")
         if lost := settings.against_files(one, files.config, service):
             raise MachineError(f"{one.name.lstrip('/')} differs from its files in {first_of(lost, 3)}. {_ADVICE}")
     _check_copied_files(target, files, pairs)
@@ -76,6 +78,7 @@ def _proxies(config: Config, pairs: Sequence[tuple[str, Inspected]]) -> Iterator
         seen: dict[str, tuple[str, str]] = {}
         for service, item in pairs:
             present, wanted = settings.of_container(item), settings.of_service(item, config, service)
+            wanted = wanted if item.has_image else {}
             free = [name for name in variables if name not in (config.services[service].get("environment") or {})]
             added = [name for name in free if present.get(VARIABLE + name) != wanted.get(VARIABLE + name)]
             if free:

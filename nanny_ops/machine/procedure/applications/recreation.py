@@ -71,7 +71,8 @@ class Planner:
         )
 
     def _calls(self, wave: Wave, given: dict[tuple[str, str], str]) -> Iterator[list[str]]:
-        files, kept = wave.files, keeping.plan(self.target, wave.files, wave.services)
+        files = wave.files
+        kept = keeping.plan(self.target, files, wave.services, {name for owner, name in given if owner == files.name})
         needed = files.needed_by(wave.services)
         pins = {
             item.service: ["pin", given.get((files.name, item.service), item.image_id), str(name)]
@@ -80,7 +81,7 @@ class Planner:
         }
         yield ["within", files.name]
         yield from kept.before
-        yield from (pins[name] for name in sorted(pins.keys() - wave.services))
+        yield from (["spare", *pins[name][1:]] for name in sorted(pins.keys() - wave.services))
         for group in _groups(wave, pins):
             yield from (pins[name] for name in group if name in pins)
             has_more = any(files.definitions[name].depends_on.keys() - set(group) for name in group)

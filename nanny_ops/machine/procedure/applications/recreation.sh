@@ -18,6 +18,8 @@ pin() { # ID, name
     must docker tag "$1" "$2"
     [ -z "$tagged" ] || pinned="$tagged=$2 $pinned"
 }
+# The image of a container that stays may be gone.
+spare() { ! docker image inspect "$1" >/dev/null 2>&1 || pin "$@"; }
 unpin() { for pair in $pinned; do docker tag "${pair%%=*}" "${pair#*=}"; done; pinned=''; }
 move() { must docker tag "$1" "$2"; }
 halt() { halted="$1 $halted"; must docker stop "$1"; }
