@@ -114,7 +114,8 @@ class Files:
     def is_scaled(self, service: str) -> bool:
         """Return whether a service has another number of containers than the files give it."""
         defined = self.config.services.get(service, {})
-        return len(self.of([service])) != defined.get("scale", defined.get("deploy", {}).get("replicas", 1))
+        wanted: int = defined.get("scale", defined.get("deploy", {}).get("replicas", 1))
+        return len(self.of([service])) != wanted
 
     def leave(self, why: str, reason: str) -> None:
         """Record why Compose cannot work with the files."""
