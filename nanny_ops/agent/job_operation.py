@@ -10,7 +10,7 @@ from nanny_ops.agent.context import Context
 from nanny_ops.agent.order import Finding, Order, OrderSession, Refused, State, check_not_started, convert_record
 from nanny_ops.agent.output import OutputFeed
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed, VerbRefused
-from nanny_ops.machine.interface.verbs import CancelJob, DeleteJob, GetJob, Job, JobPhase, JobState, StartJob
+from nanny_ops.machine.interface.verbs import CancelJob, DecideJob, DeleteJob, GetJob, Job, JobPhase, JobState, StartJob
 from nanny_ops.machine.trust.policy import HOST, READINESS
 from nanny_ops.protocol.logic.progress import WATCH
 from nanny_ops.protocol.operation import Kind, Outcome, parse_vmid
@@ -22,6 +22,8 @@ POLL = 1.0
 GRACE = 900
 #: Polls after which a job that has not started is abandoned, to be started again.
 START_POLLS = 30
+#: Polls between two questions for the decision on a job that waits for a repair.
+DECISION_POLLS = 5
 LOST = "The job was interrupted, for example by a restart of the machine; it was not run again."
 NOTHING_LEFT = "The job was started, and nothing on this machine shows how it ended."
 
@@ -115,7 +117,7 @@ class JobOperation(ABC, Generic[R]):
 
     async def _follow(self, order: Order, state: JobState, session: OrderSession) -> Finding:
         record = convert_record(order, self.record)
-        feed, cancelling = OutputFeed(self._client, order.id), False
+        feed, cancelling, wait = OutputFeed(self._client, order.id), False, None
         limit = max(0, int(order.record.get("timeout_seconds") or 0)) + self.extra_seconds(record) + GRACE
         for attempt in range(int(limit / POLL)):
             if state.phase in _FINAL_PHASES:
@@ -126,9 +128,13 @@ class JobOperation(ABC, Generic[R]):
                 cancelling = True
                 log.info("event=cancel operation=%s", order.id)
                 await self._machine.do(CancelJob(job_id=order.id))
-            if any(step.name == WATCH for step in state.steps):
+            if state.repair_wait or any(step.name == WATCH for step in state.steps):
                 session.watching.set()
             await feed.push(state.stdout_path, state.stderr_path, state.steps)
+            if state.repair_wait != wait or (wait and attempt % DECISION_POLLS == 0):
+                wait = state.repair_wait
+                if decision := await session.ask_decision(wait):
+                    await self._machine.do(DecideJob(job_id=order.id, decision=decision))
             await session.remark(state.remark)
             await self._sleep(POLL)
             state = await self._machine.do(GetJob(job_id=order.id))

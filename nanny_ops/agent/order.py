@@ -14,6 +14,7 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.prune import Removal
 from nanny_ops.protocol.readiness import ReadinessReport
+from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 
 T = TypeVar("T")
 #: The field that the agent adds to the record of an order that it starts from its signed schedule.
@@ -118,7 +119,7 @@ class OrderSession(Protocol):
     #: Set when a user cancels the order.
     cancelled: asyncio.Event
 
-    #: Set once the job only watches its target, so that the next order may begin.
+    #: Set once the job only watches its target or waits for a repair, so that the next order may begin.
     watching: asyncio.Event
 
     #: The current order, with its claim and lease.
@@ -135,6 +136,9 @@ class OrderSession(Protocol):
 
     async def remark(self, text: str) -> None:
         """Show users a remark while the order runs; an empty one removes it."""
+
+    async def ask_decision(self, wait: RepairWait | None) -> RepairDecision | None:
+        """Report that the job waits for a repair, or no longer does; return a person's decision on this wait."""
 
     def started(self) -> None:
         """Record that the order has started and must never start again."""

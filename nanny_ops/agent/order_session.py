@@ -15,6 +15,7 @@ from nanny_ops.agent.spool import Spool
 from nanny_ops.errors import NannyError, Rejected, SpoolError, Unreachable, ValidationFailed
 from nanny_ops.protocol.agents.offline_schedule import PATH, OfflineStart
 from nanny_ops.protocol.operation import Ack, AckAnswer, Outcome, Renew, Status
+from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from nanny_ops.protocol.text.clock import parse_stamp
 
 log = logging.getLogger(__name__)
@@ -52,6 +53,7 @@ class OrderSession:
         self._path = f"/api/operations/{quote(order.id, safe='')}"
         #: A remark for users while the order runs, for example that its script prints nothing.
         self._remark = ""
+        self._repair_wait: RepairWait | None = None
         #: Lease duration in seconds; 0 until the control plane has sent it.
         self._seconds = 0
         #: An order from the signed schedule starts without permission from the control plane.
@@ -133,6 +135,13 @@ class OrderSession:
             log.info("event=remark operation=%s remark=%r", self.order.id, text[:300])
             await self._report()
 
+    async def ask_decision(self, wait: RepairWait | None) -> RepairDecision | None:
+        """Report that the job waits for a repair, or no longer does; return a person's decision on this wait."""
+        self._repair_wait = wait
+        answer = await self._report()
+        decision = answer.repair_decision if answer else None
+        return decision if wait and decision and decision.number == wait.number else None
+
     async def _renew_on(self) -> None:
         if self._seconds:
             await self._sleep(self._seconds / 3)
@@ -147,7 +156,8 @@ class OrderSession:
     async def _report(self) -> AckAnswer | None:
         """Report once that the order is running; return None if the control plane is unreachable."""
         order = self.order
-        request: tuple[str, object] = f"{self._path}/renew", Renew(lease=order.lease, remark=self._remark)
+        renewal = Renew(lease=order.lease, remark=self._remark, repair_wait=self._repair_wait)
+        request: tuple[str, object] = f"{self._path}/renew", renewal
         if not order.lease and OFFLINE_SINCE in order.record:
             request = self._offline_start()
         elif not order.lease:  # the answer was lost, or the control plane gives none

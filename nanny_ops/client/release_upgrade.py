@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from nanny_ops.client.call import PAGE, Calls
+from nanny_ops.client.call import PAGE, Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
@@ -33,4 +33,14 @@ class ReleaseUpgradeCalls(Calls):
         """Order an upgrade, a patch order; fields as in ReleaseUpgradeRequest. With a ``key`` it is idempotent."""
         headers = {"Idempotency-Key": key} if key else {}
         answer = self._send("POST", "/api/release-upgrades", body=dict(order), headers=headers, repeatable=bool(key))
+        return self._record(wire_patch.PatchOperation, self._json(answer))
+
+    def continue_release_upgrade(self, operation_id: str) -> wire_patch.PatchOperation:
+        """Continue an upgrade that waits for a repair. Raises NotFound, Forbidden, Conflict if it does not wait."""
+        answer = self._send("POST", f"/api/patches/{segment(operation_id)}/continue")
+        return self._record(wire_patch.PatchOperation, self._json(answer))
+
+    def roll_back_release_upgrade(self, operation_id: str) -> wire_patch.PatchOperation:
+        """Roll back an upgrade that waits for a repair. Raises NotFound, Forbidden, Conflict if it does not wait."""
+        answer = self._send("POST", f"/api/patches/{segment(operation_id)}/rollback")
         return self._record(wire_patch.PatchOperation, self._json(answer))

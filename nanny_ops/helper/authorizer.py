@@ -38,7 +38,7 @@ from nanny_ops.machine.trust import release_keys, shipped_script, signature
 from nanny_ops.machine.trust.policy import HOST, INVESTIGATION, MAX_SIGNERS, READINESS, READING, UPDATE, Policy, report
 from nanny_ops.machine.trust.policy import load as load_policy
 from nanny_ops.patch_scripts.assembled import release_script
-from nanny_ops.protocol import drain, release_upgrade, rollback
+from nanny_ops.protocol import drain, release_upgrade, repair_wait, rollback
 from nanny_ops.protocol.agents import restart
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP
@@ -126,6 +126,9 @@ def _check_script(job: ScriptJob) -> None:
         _check_plan(job.plan, job.dry_run)
     if _is_release_upgrade(job) and (job.dry_run or job.script != release_script()):
         raise _refusal("A release upgrade has no dry run, and runs only the script that is installed with the agent.")
+    upgrade = job.plan.release_upgrade if job.plan else None
+    if upgrade and not 0 <= upgrade.wait_for_repair_seconds <= repair_wait.MAX_SECONDS:
+        raise _refusal("The wait for a repair is out of bounds.")
 
 
 def _is_release_upgrade(job: ScriptJob) -> bool:

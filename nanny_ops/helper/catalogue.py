@@ -20,6 +20,7 @@ from nanny_ops.machine.interface.update_verbs import (
 )
 from nanny_ops.machine.interface.verbs import (
     CancelJob,
+    DecideJob,
     DeleteJob,
     DescribeHelper,
     DescribeTracing,
@@ -47,7 +48,7 @@ class Catalogue:
     def do(self, verb: HelperVerb | UpdateVerb) -> HelperAnswer | UpdateState:
         """Execute one verb; blocks. Raises VerbRefused, MachineError."""
         match verb:
-            case StartJob() | GetJob() | CancelJob() | DeleteJob():
+            case StartJob() | GetJob() | CancelJob() | DecideJob() | DeleteJob():
                 return self._jobs.do(verb)
             case DescribeHelper():
                 return replace(self._authorizer.describe(), job_token_id=self._jobs.token_id())

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal, Self
 from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 
 
 class Status(StrEnum):
@@ -234,7 +235,7 @@ class Outcome(StrEnum):
     ROLLED_BACK = (
         "rolled_back",
         "Probes or a hook failed after a patch, or a new agent did not connect; the old state was restored.",
-        "Find the cause before you try again.",
+        "Repair or hold back what the reason names, and order again.",
     )
 
 
@@ -304,6 +305,8 @@ class Renew:
 
     lease: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     remark: Annotated[str, MaxLen(4096)] = ""
+    #: Set while a release upgrade waits for a repair.
+    repair_wait: RepairWait | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -321,6 +324,8 @@ class AckAnswer:
     lease: int = 0
     lease_seconds: int = 0
     exclude: list[str] | None = None
+    #: The last decision on a release upgrade that has waited for a repair.
+    repair_decision: RepairDecision | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

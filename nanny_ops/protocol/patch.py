@@ -12,6 +12,7 @@ from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, option_argv
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.verdict import TargetVerdict
 
 Mode = Literal["dry-run", "apply"]
@@ -208,6 +209,8 @@ class PatchOperation(PatchOptions):
     cves: list[str] = field(default_factory=list)
     #: Set if it upgrades its guest to the next release.
     release_upgrade: ReleaseUpgrade | None = None
+    #: Set while that upgrade has failed, and waits for a person to continue it or to roll it back.
+    repair_wait: RepairWait | None = None
     #: ID of the dry run whose packages it upgrades, else empty.
     as_shown: str = ""
     #: Deviations from the dry run; null in lists, before the end, without a dry run, or once that is deleted.

@@ -5,12 +5,14 @@ from typing import Annotated
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol import repair_wait
 from nanny_ops.protocol.patch_order import MAX_HOOKS, MAX_STEP, Hook, Rollback
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 from nanny_ops.protocol.readiness import MAX_CHECKS, Check, ReadinessReport
 
 Word = Annotated[str, MaxLen(64)]
 Words = Annotated[list[Word], MaxLen(64)]
+WaitSeconds = Annotated[int, Ge(0), Le(repair_wait.MAX_SECONDS)]
 
 #: The entry of ``operations`` with which the policy of a node allows it.
 OPERATION = "release-upgrade"
@@ -32,6 +34,8 @@ class ReleaseUpgrade:
     to: Word = "13"
     #: The names of the readiness checks that do not refuse this upgrade.
     overrides: Words = field(default_factory=list)
+    #: How long it waits for a repair after each failure, before the guest is rolled back.
+    wait_for_repair_seconds: WaitSeconds = 0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,12 +55,14 @@ class ReleaseReport:
 
 @dataclass(frozen=True, kw_only=True)
 class ReleaseUpgradeRequest:
-    """A person's order to upgrade a guest from Debian 12 to 13; the fields after ``overrides`` are those of a patch."""
+    """A person's order to upgrade a guest from Debian 12 to 13; from ``rehearse`` on, the fields are a patch's."""
 
     agent_id: Annotated[str, MinLen(1), MaxLen(128)]
     vmid: Annotated[str, MaxLen(64)] | int
     #: The names of the readiness checks that shall not refuse it.
     overrides: Words = field(default_factory=list)
+    #: How long it waits for a repair after each failure; with 0 the guest is rolled back at once.
+    wait_for_repair_seconds: WaitSeconds = 0
     rehearse: bool = False
     rollback: Rollback = "auto"
     snapshot_max_age_hours: Annotated[int, Ge(0), Le(8760)] = SNAPSHOT_HOURS

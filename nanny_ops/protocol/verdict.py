@@ -76,6 +76,18 @@ _OF_OUTCOMES = {
     for outcome in Outcome
     if outcome not in GOOD
 }
+_PREPARE = "Put a script that repairs this into the guest's /etc/nanny-ops/repairs.d"
+#: The remedies of a release upgrade, where those of a patch name a step or an option that it does not have.
+UPGRADE_REMEDIES: dict[str, str] = {
+    Outcome.ROLLED_BACK: f"{_PREPARE}, and try it with `nanny-ops release-upgrade run GUEST --rehearse`. "
+    "Or upgrade with `--wait-for-repair 4h`, and repair the guest by hand.",
+    Outcome.REHEARSAL_FAILED: f"{_PREPARE}, and rehearse again.",
+    Outcome.NOT_REBOOTED: "Fix what the reason names, and reboot the guest with `nanny-ops reboot GUEST`.",
+    Outcome.UNHEALTHY: f"Repair it, or go back with {_ROLL_BACK}.",
+    Outcome.QUARANTINED: "Run `nanny-ops patch GUEST --repair`, and upgrade again.",
+    Outcome.UNPROTECTED: "Fix what the reason names, or upgrade with `--override no-snapshot`.",
+    Outcome.TARGET_STOPPED: "Start the guest.",
+}
 CODES: dict[str, Code] = _OF_OUTCOMES | {
     "rollback_failed": _OF_OUTCOMES["rollback_failed"]._replace(sentence="It is not healthy: its rollback failed."),
     "rolled_back": _OF_OUTCOMES["rolled_back"]._replace(sentence="It was rolled back."),
@@ -334,13 +346,22 @@ class TargetVerdict:
             told += lines[-1].lower()
         return lines
 
-    def remedy(self, target: str, order_id: str, snapshot: str | None = None, *, is_shown: bool = False) -> str:
+    def remedy(
+        self,
+        target: str,
+        order_id: str,
+        snapshot: str | None = None,
+        *,
+        is_shown: bool = False,
+        is_upgrade: bool = False,
+    ) -> str:
         """Return what to do about its reasons; ``target`` is ``host`` or a guest such as ``lxc:101``.
 
         ``snapshot`` is that of its patch: empty if there is none, and None if unknown. Without it the advice names the
         guest, which means its newest snapshot. With ``is_shown`` the reader looks at the order, and is not sent there.
         """
-        remedies = [reason.entry.remedy for reason in self.reasons if reason.entry.remedy]
+        own = UPGRADE_REMEDIES if is_upgrade else {}
+        remedies = [own.get(reason.code, reason.entry.remedy) for reason in self.reasons if reason.entry.remedy]
         if is_shown:
             remedies = [text for text in remedies if not text.startswith(_SHOW)]
         if target.startswith("host") or self.reason("no_protection") or snapshot == "":

@@ -15,7 +15,7 @@ _READING = """
     watch whoami
 """
 _OTHER = """
-    abort accept accept-key add approve archive ask backup bundle cancel change check confirm deny disable down
+    abort accept accept-key add approve archive ask backup bundle cancel change check confirm continue deny disable down
     enable end-left-behind endorse halt import investigate join key keygen leave login logout make mcp move mute now
     password pause prune recovery-codes refresh release remove rename reopen reset restore resume retire retry
     revoke rollback run serve sign skip skip-ring start test unmute up update upgrade

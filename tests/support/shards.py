@@ -199,7 +199,7 @@ SHARDS = (
         "releases",
         covers=(*_PATCH, *_source("machine/release"), *_control("release_upgrades")),
         files=(
-            *_tests("e2e/releases", "release_upgrade", "readiness_check"),
+            *_tests("e2e/releases", "release_upgrade", "readiness_check", "repairs"),
             *_tests("integration", "apt_next_release"),
         ),
         images=("release",),

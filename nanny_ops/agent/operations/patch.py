@@ -19,7 +19,7 @@ from nanny_ops.errors import Rejected
 from nanny_ops.machine.interface.plan import HookScript, Plan
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
 from nanny_ops.patch_scripts.assembled import release_script
-from nanny_ops.protocol import rehearsal, release_upgrade
+from nanny_ops.protocol import rehearsal, release_upgrade, repair_wait
 from nanny_ops.protocol.agents.policy import no_command_probes
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import is_image
@@ -123,7 +123,9 @@ class Patch(JobOperation[PatchRecord]):
         hooks = sum(hook.timeout_seconds for hook in record.hooks)
         images = 2 * record.timeout_seconds if record.update_images else 0  # to pull them, and to recreate containers
         trial = rehearsal.seconds(record.timeout_seconds) if record.rehearse else 0
-        return record.bake_seconds + hooks + STEPS + protection + download + images + trial
+        wait = record.release_upgrade.wait_for_repair_seconds if record.release_upgrade else 0
+        repairs = repair_wait.longest(wait, record.timeout_seconds)
+        return record.bake_seconds + hooks + STEPS + protection + download + images + trial + repairs
 
     async def deliver(self, order: Order, finding: Finding) -> None:
         """Upload the result, truncated if it is too large. Raises Rejected, Unreachable.

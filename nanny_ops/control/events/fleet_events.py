@@ -58,6 +58,7 @@ KINDS: dict[str, str] = {
     "maintenance.ended": "a maintenance has ended; outcome and reason",
     "backup.failed": "a backup failed; the task and its error",
     "patch.ended": "a patch has ended, except scheduled dry runs; outcome, target, agent and id",
+    "patch.waiting": "a release upgrade has failed and waits for a repair; target, agent, id, failure, and until when",
     "reboot.ended": "a reboot has ended; outcome, target, agent and id",
     "update.ended": "the update of an agent has ended; outcome, agent and id",
     "prune.ended": "a removal of snapshots has ended; outcome, target, agent and id",

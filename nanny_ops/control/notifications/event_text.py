@@ -18,10 +18,11 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.finding import TOPICS, headline
 from nanny_ops.protocol.logic.timeline import timeline_lines
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, with_rest
-from nanny_ops.protocol.verdict import TONES, TargetVerdict
+from nanny_ops.protocol.verdict import TONES, UPGRADE_REMEDIES, TargetVerdict
 
 #: Kinds of events, and of orders, whose own words do not say what has happened.
 HAPPENED = {
@@ -126,6 +127,8 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
         return _security(tx, team_id, detail, zone)
     if kind == "cve.exposed":
         return _exposed(detail)
+    if kind == "patch.waiting":
+        return _repair_wait(tx, record, zone)
     if kind.startswith("finding."):
         return _findings(detail, zone, is_open=kind == "finding.opened")
     happened, lines = _ending(tx, record) if kind.endswith(".ended") else (HAPPENED.get(kind) or _words(kind), [])
@@ -184,10 +187,21 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
     elif detail.get("release") and outcome == Outcome.REFUSED:
         lines = []  # its reason has the remedy, and that of the outcome is about policies
     elif "agent_id" in detail and outcome not in GOOD and outcome in _OUTCOMES:
-        lines = [_OUTCOMES[outcome].remedy.replace("ORDER", order_id).replace("`", "'")]
+        remedy = (detail.get("release") and UPGRADE_REMEDIES.get(outcome)) or _OUTCOMES[outcome].remedy
+        vmid = record["object"].partition("/")[2]
+        lines = [remedy.replace("GUEST", vmid).replace("ORDER", order_id).replace("`", "'")]
     if counts := {level: n for level, n in detail.get("verdict_counts", {}).items() if TONES[level] in {"bad", "warn"}}:
         happened += "".join(f"; {number:,} {level}" for level, number in counts.items() if level != "failed")
     return happened, lines
+
+
+def _repair_wait(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
+    detail = record["detail"]
+    wait = RepairWait(number=detail["number"], until=detail["until"], failure=detail["failure"])
+    lines = [*wait.failure, *wait.advice(record["object"].partition("/")[2])]
+    subject = _subject(record, report_store.guest_of(tx, detail["operation_id"]))
+    title = f"{subject}: upgrade to Debian {detail['release']} failed, and waits for a repair"
+    return Text(title, [wording.with_local_times(line, zone) for line in lines], _path(record))
 
 
 def _diagnosis(tx: Tx, order_id: str) -> list[str]:

@@ -27,7 +27,7 @@ RECOVERIES = {
     "maintenance.halted": "maintenance.resumed",
 }
 #: Suffixes of the kinds of other failures, and of events that need attention although nothing has failed.
-FAILURES = ("failed", ".missed", ".blocked")
+FAILURES = ("failed", ".missed", ".blocked", "patch.waiting")
 WARNINGS = (".overrun", ".approval_requested", "security.waiting", "control_plane.moved")
 #: Events that a reboot of a node causes, and for how long after its end; the cluster's next inventory may be that late.
 REBOOT_EVENTS = {

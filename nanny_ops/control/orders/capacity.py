@@ -63,12 +63,13 @@ def wait(tx: Tx, asking: StoredOrder, bounds: Bounds, now: datetime, queued_sinc
         return None
     at, scope = now, capacity_store.scope_of(tx, asking.agent_id)
     lease_store.lock_target(tx, scope, "capacity")
-    running = [order for order in capacity_store.running(tx, scope, asking.kind, at) if order.id != asking.id]
+    holding = [order for order in capacity_store.running(tx, scope, asking.kind, at) if order.id != asking.id]
+    running = [order for order in holding if not find(order.kind).is_idle(order)]
     on_node = [order for order in running if order.agent_id == asking.agent_id]
     if reason := breaker.wait_reason(tx, asking, bounds.rest, bool(on_node), now):
         return Wait(reason, MAX_DELAY, "rest")
     queued = capacity_store.list_queued(tx, scope, asking.kind, at, queued_since)
-    older = _older(tx, asking, running, queued, bounds, now)
+    older = _older(tx, asking, holding, queued, bounds, now)
     return (
         _full(
             tx,

@@ -111,6 +111,7 @@ def renew(tx: Tx, agent: HostAgent, order_id: str, renewal: Renew, now: datetime
         return _answer(order)
     if renewal.lease != order.lease_token:
         raise Fenced
+    order = find(order.kind).on_renewal(tx, order, renewal, now)
     if renewal.remark != order.reason:
         order = lifecycle.change(tx, order, reason=renewal.remark, updated_at=now)
         _log(tx, order, REMARK, {"remark": renewal.remark}, now)
@@ -136,7 +137,7 @@ def release(tx: Tx, order: StoredOrder, now: datetime) -> None:
 
 
 def make_room(tx: Tx, order: StoredOrder, now: datetime) -> None:
-    """Notify the parent and the waiting orders of an order that is only being watched now."""
+    """Notify the parent and the waiting orders of an order that is only being watched now, or is idle."""
     parent.wake_parent(tx, order, now)
     for waiting in order_capacity.next_waiting(tx, order, now, _queue_cutoff(now)):
         lifecycle.announce(tx, waiting, "create", now)

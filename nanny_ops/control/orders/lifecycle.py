@@ -1,6 +1,6 @@
 """The states of an order: created, delivered, running, ended. Each change is an event in the same commit."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Any
@@ -109,6 +109,11 @@ def emit_status(tx: Tx, order: StoredOrder) -> None:
 
 def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Emit the fleet's event of an order's end; a late result with another outcome emits a second one."""
+    emit_to_fleet(tx, order, "ended", lambda: find(order.kind).end_detail(order), now)
+
+
+def emit_to_fleet(tx: Tx, order: StoredOrder, happened: str, more: Callable[[], dict[str, Any]], now: datetime) -> None:
+    """Emit a fleet's event about an order; ``more`` returns its further details."""
     if order.created_by in QUIET or not order.agent_id:
         return
     agent = tx.found(("agent", order.agent_id), lambda: agent_store.find(tx, order.agent_id))
@@ -126,11 +131,12 @@ def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
         "outcome": order.outcome,
         "reason": order.reason,
         "batch_id": order.placed_with,
-        **find(order.kind).end_detail(order),
+        **more(),
     }
     is_host = order.target == "host"
     about = f"node/{name}" if is_host else target_key.parse(order.target).resource
-    event = fleet_events.Change(f"{order.kind}.ended", about, name=name if is_host else "", node=name, detail=detail)
+    kind = f"{order.kind}.{happened}"
+    event = fleet_events.Change(kind, about, name=name if is_host else "", node=name, detail=detail)
     fleet_events.emit(tx, where, [event], now)
 
 

@@ -23,7 +23,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.realtime import ORDERS
-from nanny_ops.protocol.operation import AckAnswer, AnyKind, Outcome, Status
+from nanny_ops.protocol.operation import AckAnswer, AnyKind, Outcome, Renew, Status
 from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResult
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 from nanny_ops.protocol.verdict import TargetVerdict
@@ -209,6 +209,16 @@ class OrderKind(Generic[Request, Result, Response]):
         """Return an order as it begins, and why it is refused, if so. ``amends``: its agent takes a late change."""
         del tx, now, amends
         return order, ""
+
+    def on_renewal(self, tx: Tx, order: StoredOrder, renewal: Renew, now: datetime) -> StoredOrder:
+        """Return a running order with what its agent has reported beside its remark. Raises ValidationFailed."""
+        del tx, renewal, now
+        return order
+
+    def is_idle(self, order: StoredOrder) -> bool:
+        """Return whether a running order only waits for a person; it then holds its target, but no slot."""
+        del order
+        return False
 
     def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
         """Return the answer to the holder of a lease, with what may have changed since the order was sent."""

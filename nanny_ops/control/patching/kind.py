@@ -33,6 +33,7 @@ from nanny_ops.control.patching import (
     options,
     package_pattern,
     preview,
+    repair_wait,
     scheduled_scan,
     script_support,
     status_update,
@@ -55,7 +56,7 @@ from nanny_ops.protocol.agents.feature import INVENTORY, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
-from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Status
+from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Renew, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,
     PackageChange,
@@ -197,13 +198,22 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
         """Store the holds that apply now. An upgrade may have followed its guest to an agent that cannot do it."""
         agent = agent_store.find(tx, order.agent_id) if patch_upgrade.is_upgrade(order) else None
-        if agent is not None and (refusal := patch_upgrade.refusal_by(agent)):
+        if agent is not None and (refusal := patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))):
             return order, refusal
         return hold.begin(tx, order, now, amends=amends)
 
+    def on_renewal(self, tx: Tx, order: StoredOrder, renewal: Renew, now: datetime) -> StoredOrder:
+        """Store whether an upgrade waits for a repair. Raises ValidationFailed."""
+        return repair_wait.record(tx, order, renewal.repair_wait, now)
+
+    def is_idle(self, order: StoredOrder) -> bool:
+        """Return whether it waits for a repair."""
+        return repair_wait.of(order) is not None
+
     def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
-        """Add the packages that are excluded now."""
-        return replace(answer, exclude=order.request_as(PatchSpec).excluded)
+        """Add the packages that are excluded now, and the decision on a wait for a repair."""
+        spec = order.request_as(PatchSpec)
+        return replace(answer, exclude=spec.excluded, repair_decision=spec.repair_decision)
 
     def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
         """Emit a last line of output that has no newline, such as a prompt."""
@@ -268,6 +278,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         as_shown=spec.as_shown,
         cves=spec.cves,
         release_upgrade=spec.release_upgrade,
+        repair_wait=repair_wait.of(order),
         batch_id=order.placed_with,
         created_at=stamp(order.created_at),
         updated_at=stamp(order.updated_at),

@@ -8,6 +8,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import release_upgrade_store
+from nanny_ops.protocol.agents.feature import REPAIR_WAIT
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.release_upgrade import OPERATION, SNAPSHOT_HOURS
 
@@ -21,9 +22,19 @@ def is_upgrade(order: StoredOrder) -> bool:
     return order.kind == "patch" and bool(order.request.get("release_upgrade"))
 
 
-def refusal_by(agent: Agent) -> str:
+def may_wait(order: StoredOrder) -> bool:
+    """Return whether an order is an upgrade that waits for a repair if it fails."""
+    upgrade = order.request_as(PatchSpec).release_upgrade
+    return upgrade is not None and upgrade.wait_for_repair_seconds > 0
+
+
+def refusal_by(agent: Agent, *, waits: bool = False) -> str:
     """Return why an agent gets no upgrade; one that does not know the field would run a plain patch instead."""
-    return "" if OPERATION in agent.features else f"The agent on {agent.hostname} cannot upgrade a release; update it."
+    if OPERATION not in agent.features:
+        return f"The agent on {agent.hostname} cannot upgrade a release; update it."
+    if waits and REPAIR_WAIT not in agent.features:
+        return f"The agent on {agent.hostname} cannot wait for a repair, and would roll back at once; update it."
+    return ""
 
 
 def keeps_snapshot(tx: Tx, order_id: str | None, made_at: datetime, now: datetime) -> bool:

@@ -8,6 +8,7 @@ from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
 from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions, VersionLimit
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 
 #: Fields that are stored for every order; its options are stored only if they differ from their defaults.
 ALWAYS_STORED = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
@@ -47,6 +48,10 @@ class PatchSpec(PatchOptions):
     restart_also: list[str] = field(default_factory=list)
     limit: VersionLimit | None = None
     release_upgrade: ReleaseUpgrade | None = None
+    #: Of an upgrade: its wait that has no decision yet, the number of its waits so far, and the last decision.
+    repair_wait: RepairWait | None = None
+    repair_waits: int = 0
+    repair_decision: RepairDecision | None = None
     images: ImagePlan | None = None
     #: Why it does not update images although it was asked to.
     images_obstacle: str = ""

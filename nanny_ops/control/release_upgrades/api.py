@@ -10,6 +10,7 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, strict
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.release_upgrades import table, upgrade
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.patch import PatchOperation
@@ -36,6 +37,12 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
         "description": "The target is a host, the control plane's guest or no Debian 12, its agent or the policy does "
         "not allow it, it has an open upgrade, or the key was used for another request"
     },
+}
+
+DECISION_RESPONSES: dict[int | str, dict[str, Any]] = {
+    **FORBIDDEN,
+    404: {"description": "No such order"},
+    409: {"description": "It does not wait for a repair"},
 }
 
 
@@ -93,4 +100,25 @@ async def create_release_upgrade(
     )
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/patches/{order.id}"
+    return patch_kind.to_response(order)
+
+
+@router.post("/patches/{operation_id}/continue", responses=DECISION_RESPONSES)
+async def continue_release_upgrade(operation_id: str, person: AsPerson, control: Control) -> PatchOperation:
+    """Continue an upgrade that waits for a repair; needs the role operator.
+
+    Its installation is finished, and the guest is rebooted and checked. After another failure it waits again.
+    """
+    order = await control.database.write(
+        lambda tx: repair_wait.decide(tx, person, operation_id, "continue", control.clock())
+    )
+    return patch_kind.to_response(order)
+
+
+@router.post("/patches/{operation_id}/rollback", responses=DECISION_RESPONSES)
+async def roll_back_release_upgrade(operation_id: str, person: AsPerson, control: Control) -> PatchOperation:
+    """Roll back an upgrade that waits for a repair; needs the role operator."""
+    order = await control.database.write(
+        lambda tx: repair_wait.decide(tx, person, operation_id, "rollback", control.clock())
+    )
     return patch_kind.to_response(order)

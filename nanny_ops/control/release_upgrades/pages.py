@@ -61,7 +61,12 @@ async def check_target(visit: AsVisit, target_id: str, key: FormKey = "") -> Res
 async def upgrade_guest(visit: AsVisit, target_id: str, key: FormKey = "") -> Response:
     """Order the upgrade, once however often its form is sent."""
     row, sent = await _find_with_agent(visit, target_id), await visit.request.form()
-    values = {"agent_id": row.agent_id, "vmid": row.vmid or "", "overrides": sent.getlist("overrides")}
+    values: dict[str, object] = {
+        "agent_id": row.agent_id,
+        "vmid": row.vmid or "",
+        "overrides": sent.getlist("overrides"),
+    }
+    values["wait_for_repair_seconds"] = sent.get("wait_for_repair_seconds", 0)
     request = parse(ReleaseUpgradeRequest, values | {"rehearse": "rehearse" in sent})
     order = await release_upgrade_api.create_release_upgrade(request, visit.person, visit.control, Response(), key)
     return visit.redirect(f"/console/orders/{order.id}")

@@ -63,15 +63,31 @@ def place(tx: Tx, person: Person, request: ReleaseUpgradeRequest, key: str, now:
                 f"overrides: there is no check {name!r}; use {', '.join(CHECKS)}.", field="overrides"
             )
     _require_possible(tx, agent, order_target.find(tx, agent, request.vmid), now)
-    terms = {field.name: getattr(request, field.name) for field in fields(request) if field.name != "overrides"}
+    if request.wait_for_repair_seconds:
+        _require_wait(agent, request)
+    own = {field.name for field in fields(ReleaseUpgrade)}
+    terms = {field.name: getattr(request, field.name) for field in fields(request) if field.name not in own}
     terms["expires_at"] = request.expires_at or stamp(now + LIFETIME)
     protect: Protect = "prefer-snapshot" if NO_SNAPSHOT in request.overrides else "require-snapshot"
     patch = patch_upgrade.UpgradePatch(mode="apply", protect=protect, **terms)
     order = order_service.draft(tx, person, "patch", agent, patch, now)
-    upgrade = ReleaseUpgrade(to=NEW, overrides=sorted(set(request.overrides)))
+    overrides = sorted(set(request.overrides))
+    upgrade = ReleaseUpgrade(to=NEW, overrides=overrides, wait_for_repair_seconds=request.wait_for_repair_seconds)
     spec = {**order.request, "release_upgrade": asdict(upgrade)}
     order = replace(order, request=spec, request_key=idempotency.name, request_digest=idempotency.digest)
     return lifecycle.create(tx, order), True
+
+
+def _require_wait(agent: Agent, request: ReleaseUpgradeRequest) -> None:
+    """Raise ValidationFailed or Conflict unless an upgrade can wait for a repair."""
+    if request.rollback == "never" or NO_SNAPSHOT in request.overrides:
+        raise ValidationFailed(
+            f"wait_for_repair_seconds: a wait ends with a rollback; leave out the rollback 'never' and the override "
+            f"'{NO_SNAPSHOT}'.",
+            field="wait_for_repair_seconds",
+        )
+    if refusal := patch_upgrade.refusal_by(agent, waits=True):
+        raise Conflict(refusal)
 
 
 def _require_possible(tx: Tx, agent: Agent, target: order_target.Target, now: datetime) -> None:

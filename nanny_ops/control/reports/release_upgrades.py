@@ -34,6 +34,6 @@ def items(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
             else verdict.reasons[0].entry.words,
             tone=verdict.tone,
             lines=verdict.lines(),
-            advice=verdict.remedy(order.target, order.id),
+            advice=verdict.remedy(order.target, order.id, is_upgrade=True),
             path=f"/console/orders/{order.id}",
         )

@@ -137,6 +137,8 @@ class Availability:
         affected = self._affected(machine, step)
         # Packages of a node restart corosync, so even patches go through a cluster one node at a time.
         for other in (*affected, *(() if machine.guest else self._hosts(machine))):
+            if self._awaits_repair(other):
+                return Obstacle("permanent", f"The release upgrade of {other.name} waits for a repair.")
             if self._is_busy(other):
                 return Obstacle("busy", f"{other.name} is being patched or rebooted.")
         if step == "reboot" and (found := self.reboot_obstacle(machine)):
@@ -166,11 +168,12 @@ class Availability:
             for other in self._members_of(machine.place[0], service):
                 if other.place == machine.place or other.place in excused:
                     continue
-                if self._is_busy(other):
+                if self._is_busy(other) and not self._awaits_repair(other):
                     return Obstacle("busy", f"Another member of {service} is being patched or rebooted.")
                 if service.startswith(HA):
                     continue
-                if state := self.down_reason(other) or ("broken" if other.place in self._broken else ""):
+                is_broken = other.place in self._broken or self._awaits_repair(other)
+                if state := self.down_reason(other) or ("broken" if is_broken else ""):
                     return Obstacle("fault", f"{other.name}, another member of {service}, is {state}.")
         return None
 
@@ -204,6 +207,9 @@ class Availability:
             return [machine]
         in_scope = (other for other in self.scope(machine.place[0]).machines.values() if other.node == machine.node)
         return [other for other in in_scope if self.down_reason(other) != "stopped" or other.place in self._busy]
+
+    def _awaits_repair(self, machine: Candidate) -> bool:
+        return self._busy.get(machine.place) == availability_store.REPAIR
 
     def _is_busy(self, machine: Candidate) -> bool:
         host = (machine.place[0], host_key(machine.agent.id) if machine.agent else "")

@@ -61,7 +61,7 @@ class SimulatedNode:
                 return self._reader.read(verb)
             case verbs.ReadPrivileges() | verbs.VerifySignature():
                 return perform(verb, jobs_dir=jobs_dir)
-            case verbs.StartJob() | verbs.GetJob() | verbs.CancelJob() | verbs.DeleteJob():
+            case verbs.StartJob() | verbs.GetJob() | verbs.CancelJob() | verbs.DecideJob() | verbs.DeleteJob():
                 return self._job(verb, jobs_dir)
         raise MachineError(ONLY_NODES)
 

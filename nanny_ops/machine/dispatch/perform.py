@@ -21,6 +21,7 @@ from nanny_ops.machine.interface.verbs import (
     Addresses,
     Answer,
     CancelJob,
+    DecideJob,
     DeleteJob,
     DescribeHost,
     DescribeTracing,
@@ -70,7 +71,7 @@ def perform(
             return signature.verify(verb)
         case RunStep() | DescribeTracing():
             return perform_step(verb, jobs_dir.parent) if isinstance(verb, RunStep) else tracer.describe()
-        case StartJob() | GetJob() | CancelJob() | DeleteJob():
+        case StartJob() | GetJob() | CancelJob() | DecideJob() | DeleteJob():
             return perform_job(verb, jobs_dir=jobs_dir)
         case TryUpdate():
             return staging.self_test(verb)

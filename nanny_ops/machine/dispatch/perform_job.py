@@ -3,8 +3,18 @@
 from dataclasses import replace
 from pathlib import Path
 
-from nanny_ops.machine.interface.verbs import CancelJob, DeleteJob, GetJob, JobPhase, JobState, JobVerb, StartJob
+from nanny_ops.machine.interface.verbs import (
+    CancelJob,
+    DecideJob,
+    DeleteJob,
+    GetJob,
+    JobPhase,
+    JobState,
+    JobVerb,
+    StartJob,
+)
 from nanny_ops.machine.jobs import earlier_jobs, job, target_busy
+from nanny_ops.machine.launch import repair_decision
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.protocol.patch_report import MAX_STEPS
 
@@ -24,15 +34,23 @@ def perform_job(verb: JobVerb, *, jobs_dir: Path) -> JobState:
             return _with_steps(job.recover(jobs_dir, job_id), jobs_dir / job_id)
         case CancelJob(job_id=job_id):
             return job.cancel(jobs_dir, job_id)
+        case DecideJob(job_id=job_id, decision=decision):
+            state = _with_steps(job.get_state(jobs_dir, job_id), jobs_dir / job_id)
+            if state.repair_wait is not None and state.repair_wait.number == decision.number:
+                repair_decision.write(jobs_dir / job_id, decision)
+            return state
         case DeleteJob(job_id=job_id):
             return job.delete(jobs_dir, job_id)
 
 
 def _with_steps(state: JobState, directory: Path) -> JobState:
-    """Add the steps of a running job; there are none where its journal cannot be read."""
+    """Add the steps and the wait of a running job; there are none where its journal cannot be read."""
     if state.phase is not JobPhase.RUNNING:
         return state
     try:
-        return replace(state, steps=Journal(directory).current_steps[:MAX_STEPS])
+        journal = Journal(directory)
     except OSError:
         return state
+    wait = journal.facts.repair_wait
+    remark = wait.headline() if wait else state.remark
+    return replace(state, steps=journal.current_steps[:MAX_STEPS], repair_wait=wait, remark=remark)

@@ -18,6 +18,7 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, Step
 from nanny_ops.protocol.prune import Doomed, Removal
 from nanny_ops.protocol.readiness import ReadinessReport
+from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from nanny_ops.protocol.signature import SigningKey
 
 
@@ -362,6 +363,14 @@ class CancelJob:
 
 
 @dataclass(frozen=True, kw_only=True)
+class DecideJob:
+    """End the wait of a release upgrade for a repair; a decision on any other wait changes nothing."""
+
+    job_id: str
+    decision: RepairDecision
+
+
+@dataclass(frozen=True, kw_only=True)
 class DeleteJob:
     """Remove a job's directory; its result has been delivered."""
 
@@ -406,6 +415,8 @@ class JobState:
     remark: str = ""
     #: For a running job, all steps so far; the current one has the outcome ``running``.
     steps: list[Step] = field(default_factory=list)
+    #: Set while a release upgrade waits for a repair.
+    repair_wait: RepairWait | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -481,7 +492,7 @@ class TracingFacts:
 
 
 #: The job verbs; all are idempotent and need root.
-JobVerb = StartJob | GetJob | CancelJob | DeleteJob
+JobVerb = StartJob | GetJob | CancelJob | DecideJob | DeleteJob
 #: The verbs that a privileged helper executes.
 HelperVerb = JobVerb | DescribeHelper | LearnKeys | RunStep | DescribeTracing | ReadDetails
 HelperAnswer = JobState | HelperFacts | KeysLearned | StepResults | TracingFacts | Details

@@ -197,6 +197,9 @@ def _written(job: Job) -> bytes:
     for name, default in added.items():
         if job.plan is not None and order["plan"][name] == default:
             del order["plan"][name]
+    upgrade = (order["plan"] or {}).get("release_upgrade")
+    if upgrade and not upgrade["wait_for_repair_seconds"]:
+        del upgrade["wait_for_repair_seconds"]
     if job.output == "packages":
         del order["output"]
     if job.images is None:

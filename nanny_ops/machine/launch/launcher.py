@@ -20,7 +20,7 @@ from typing import Any
 import nanny_ops
 from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.run import GRACE, ProcessResult, run
-from nanny_ops.protocol import rehearsal
+from nanny_ops.protocol import rehearsal, repair_wait
 
 #: Seconds a supervisor may take until it has its lock.
 LAUNCH = 30.0
@@ -241,6 +241,8 @@ def _seconds(directory: Path) -> int:
         runs = 2 if plan.get("release_upgrade") else 1  # the download has the same limit
         runs += 2 if (order.get("images") or {}).get("update") else 0  # so have the pulls and the recreation
         trial = rehearsal.seconds(int(order["timeout_seconds"])) if plan.get("rehearse") else 0
-        return runs * int(order["timeout_seconds"]) + int(plan.get("bake_seconds", 0)) + hooks + protection + trial
+        wait = int((plan.get("release_upgrade") or {}).get("wait_for_repair_seconds", 0))
+        more = hooks + protection + trial + repair_wait.longest(wait, int(order["timeout_seconds"]))
+        return runs * int(order["timeout_seconds"]) + int(plan.get("bake_seconds", 0)) + more
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return 0

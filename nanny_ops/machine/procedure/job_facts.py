@@ -13,6 +13,7 @@ from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import Protection, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.readiness import ReadinessReport
+from nanny_ops.protocol.repair_wait import RepairWait
 
 #: When a target is looked at.
 Stage = Literal["before", "after", "after_rollback"]
@@ -37,6 +38,8 @@ class ScriptResult(Struct, frozen=True, kw_only=True):
     stdout_truncated: bool = False
     stderr_truncated: bool = False
     seconds: float = 0.0
+    #: What the names of those files begin with.
+    prefix: str = ""
 
 
 class ProjectWork(Struct, frozen=True, kw_only=True):
@@ -218,6 +221,12 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     rebooted: bool = False
     #: The answers of the upgraded guest, under the keys kernel, build, unneeded and obsolete.
     leftovers: dict[str, list[str]] = field(default_factory=dict)
+    #: How often it has begun to wait for a repair; the wait that is open, and the failure that has led to it.
+    repair_waits: int = 0
+    repair_wait: RepairWait | None = None
+    repair_cause: Failure | None = None
+    #: Whether a person has continued it, and the installation has not been finished since.
+    must_resume: bool = False
 
     # A rehearsal
     #: The version of each package that was downloaded for it; None without a download.

@@ -5,8 +5,8 @@ If a supervisor is killed, the next one reads here what was changed and what mus
 
 import json
 import os
-from collections.abc import Callable
-from dataclasses import asdict
+from collections.abc import Callable, Collection
+from dataclasses import asdict, replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec
@@ -92,6 +92,11 @@ class Journal:
         self._write({"event": "end", **asdict(step)})
         self._ended[step.name] = step
 
+    def set_aside(self, steps: Collection[str], suffix: str) -> None:
+        """Add a suffix to the names of earlier steps, which may then run again. Raises OSError."""
+        self._write({"event": "aside", "steps": list(steps), "suffix": suffix})
+        self._rename(steps, suffix)
+
     @with_fields_of(JobFacts)
     def note(self, **facts: Any) -> None:
         """Record facts; a later one of the same name replaces the earlier. Raises OSError."""
@@ -136,6 +141,15 @@ class Journal:
                 self._ended[line["name"]] = msgspec.convert(line, Step)
             case "fact":
                 self._apply_facts(dict(line["facts"]))
+            case "aside":
+                self._rename(line["steps"], line["suffix"])
+
+    def _rename(self, steps: Collection[str], suffix: str) -> None:
+        """Keep each step in its place, by which the control plane knows it."""
+        self._begun = {name + suffix if name in steps else name: at for name, at in self._begun.items()}
+        for name in steps:
+            if step := self._ended.pop(name, None):
+                self._ended[name + suffix] = replace(step, name=name + suffix)
 
     def _apply_facts(self, stored: dict[str, Any]) -> None:
         """Take each value by itself, so that one of a wrong type costs no other. Skip the names of other releases."""

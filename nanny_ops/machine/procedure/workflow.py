@@ -189,7 +189,7 @@ class Workflow:
                 raise
         return run_results[0]
 
-    def _save_result(self, run_result: RunResult) -> None:
+    def _save_result(self, run_result: RunResult, prefix: str = "") -> None:
         done = run_result.done
         stored = ScriptResult(outcome=run_result.outcome, reason=run_result.reason[:4096])
         if done is not None:
@@ -202,6 +202,7 @@ class Workflow:
                 stdout_truncated=done.stdout_truncated,
                 stderr_truncated=done.stderr_truncated,
                 seconds=done.seconds,
+                prefix=prefix,
             )
         if done is None and run_result.outcome is not Outcome.UNKNOWN:  # the call that was to start it has refused
             self.context.journal.note(script_result=stored, script_begun=False)
@@ -215,8 +216,8 @@ class Workflow:
         done = ProcessResult(
             argv=(),
             exit_code=stored.exit_code,
-            stdout=_tail(self.context.directory / "stdout"),
-            stderr=_tail(self.context.directory / "stderr"),
+            stdout=_tail(self.context.directory / f"{stored.prefix}stdout"),
+            stderr=_tail(self.context.directory / f"{stored.prefix}stderr"),
             timed_out=stored.timed_out,
             stopped=stored.stopped,
             stdout_truncated=stored.stdout_truncated,
@@ -261,6 +262,10 @@ class Workflow:
 
     def _verify(self, run_result: RunResult) -> RunResult:
         """Run the post hooks, the bake time and the probes, and roll the target back if they fail."""
+        return self._conclude(run_result, self._find_failure(run_result))
+
+    def _find_failure(self, run_result: RunResult) -> RunResult | None:
+        """Run the steps that judge the change, and return the first failure."""
         is_watched = self.context.journal.facts.baseline is not None
         if is_watched:
             self._tell_the_watch(run_result)
@@ -269,6 +274,10 @@ class Workflow:
         if (recreation := update.failure(self.context)) and not self._earlier_failure():
             outcome, reason = recreation
             failure = replace(failure, reason=f"{reason} {failure.reason}") if failure else RunResult(outcome, reason)
+        return failure
+
+    def _conclude(self, run_result: RunResult, failure: RunResult | None) -> RunResult:
+        """Return the result of a change; after a failure the target is rolled back, if that is possible."""
         if failure is None:
             return self._recovered(run_result)
         if outside := update.outside_data(self.context):

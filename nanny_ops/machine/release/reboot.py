@@ -2,7 +2,7 @@
 
 import time
 
-from nanny_ops.errors import GuestLeftStopped, MachineError, ProxmoxError
+from nanny_ops.errors import GuestLeftStopped, MachineError, ProxmoxError, ProxmoxUnreachable
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import preflight
@@ -16,6 +16,8 @@ STEP = "reboot"
 #: Seconds for the shutdown, which is never forced; until a guest must run programs; and for its services to start.
 SHUTDOWN, SILENT, STARTING = 600, 900, 240
 PAUSE = 2.0
+#: Attempts at a reboot while the API does not answer, and seconds between them.
+TRIES, RETRY_PAUSE = 4, 30.0
 #: Exits with 3 while systemd is booting; at first it does not even answer.
 _BOOTED = """
 case $(readlink -f /sbin/init) in *systemd) ;; *) exit 0 ;; esac
@@ -33,13 +35,27 @@ def reboot(context: JobContext) -> str:
         raise StepFailed(Outcome.NOT_REBOOTED, f"Proxmox VE cannot be reached: {context.no_pve}")
     if not context.journal.facts.rebooted:
         try:
-            _restart(context, context.pve)
+            _restart_patiently(context, context.pve)
         except ProxmoxError as error:
             if isinstance(error, GuestLeftStopped) or context.pve.left_in() == "stopped":
                 raise StepFailed(Outcome.UNHEALTHY, f"The guest does not start: {error.message}") from error
             raise StepFailed(Outcome.NOT_REBOOTED, error.message) from error
         context.remember(rebooted=True)
     return _await_boot(context)
+
+
+def _restart_patiently(context: JobContext, pve: PveGuest) -> None:
+    """Repeat a restart whose request got no answer. It may have arrived; a guest that it has stopped is started."""
+    for left in range(TRIES - 1, -1, -1):
+        try:
+            _restart(context, pve)
+        except ProxmoxError as error:
+            is_unanswered = isinstance(error, ProxmoxUnreachable) or isinstance(error.__cause__, ProxmoxUnreachable)
+            if not (left and is_unanswered):
+                raise
+            context.pace.sleep(RETRY_PAUSE)  # a cancellation must not leave the guest stopped
+        else:
+            return
 
 
 def _restart(context: JobContext, pve: PveGuest) -> None:

@@ -8,8 +8,8 @@ from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.workflow import Workflow
-from nanny_ops.machine.release import download, leftovers, network, reboot
-from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.machine.release import download, leftovers, network, reboot, repair
+from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport
 from nanny_ops.protocol.release_upgrade import ReleaseReport, ReleaseUpgrade
@@ -44,12 +44,43 @@ class Upgrade(Workflow):
         if run_result.done is not None and run_result.done.exit_code == REPAIR_FAILED:
             return RunResult(Outcome.UNHEALTHY, NOT_REPAIRED)
         if run_result.outcome not in GOOD:
-            is_untouched = run_result.done is not None and note.read(run_result.done.stdout).ended in _UNTOUCHED
-            return None if is_untouched else RunResult(Outcome.UNHEALTHY, HALF_DONE)
+            return None if _is_untouched(run_result) else RunResult(Outcome.UNHEALTHY, HALF_DONE)
         return reboot_and_compare(self.context)
 
+    def _judge(self, run_result: RunResult) -> tuple[RunResult, RunResult | None]:
+        """Judge the guest, and again after each repair; return the script's last result and the failure."""
+        context = self.context
+        while True:
+            if context.journal.facts.repair_wait and (ending := repair.wait(context)):
+                return run_result, ending
+            failure = None
+            if context.journal.facts.must_resume:
+                run_result, failure = self._resume_installation(run_result)
+            failure = failure or self._find_failure(run_result)
+            if failure is None or _is_untouched(run_result) or not repair.may_wait(context, failure):
+                return run_result, failure
+            try:
+                repair.begin(context, failure, run_result)
+            except OSError as error:  # nobody would hear of this wait
+                context.log(error)
+                return run_result, failure
+
+    def _resume_installation(self, earlier: RunResult) -> tuple[RunResult, RunResult | None]:
+        """Return the script's new result; or the earlier one with a failure, if the script could not do its work."""
+        context, resumed = self.context, repair.resume(self.context)
+        failure = None
+        if resumed.outcome is Outcome.CANCELLED:
+            failure = RunResult(Outcome.CANCELLED, "The order was cancelled while its installation was continued.")
+        elif resumed.done is None or resumed.outcome in UNREACHABLE or _is_untouched(resumed):
+            failure = RunResult(Outcome.UNHEALTHY, f"The installation could not be continued. {resumed.reason}")
+        else:
+            self._save_result(resumed, f"{repair.step_name(context)}.")
+            repair.add_to_output(context)
+        context.remember(must_resume=False)
+        return (earlier if failure else resumed), failure
+
     def _verify(self, run_result: RunResult) -> RunResult:
-        context, final = self.context, super()._verify(run_result)
+        context, final = self.context, self._conclude(*self._judge(run_result))
         if final.outcome not in GOOD:
             return final
         leftovers.record(context)
@@ -88,6 +119,10 @@ class Upgrade(Workflow):
             installed = report.installed and leftovers.with_new_kernel(context, report.installed)
             report = replace(report, installed=installed, reboot_required=not facts.rebooted)
         return replace(report, release_upgrade=details)
+
+
+def _is_untouched(run_result: RunResult) -> bool:
+    return run_result.done is not None and note.read(run_result.done.stdout).ended in _UNTOUCHED
 
 
 def reboot_and_compare(context: JobContext) -> RunResult | None:

@@ -66,6 +66,8 @@ VERSIONS = "versions"
 WATCH = "watch"
 #: Upgrades a Debian guest to the next release.
 RELEASE_UPGRADE = "release-upgrade"
+#: Lets an upgrade that has failed wait for a repair.
+REPAIR_WAIT = "repair-wait"
 #: Lists the Docker Compose projects of guests, updates their images, and removes the replaced ones.
 IMAGES = "images"
 #: Tries a patch or a release upgrade on a clone first.
@@ -97,6 +99,7 @@ FEATURES: dict[str, str] = {
     VERSIONS: "tested versions and a minimum age in a rollout, which other agents ignore",
     WATCH: "the comparison after a reboot, and the rollback that may follow it",
     RELEASE_UPGRADE: "release upgrades",
+    REPAIR_WAIT: "wait_for_repair_seconds of a release upgrade",
     IMAGES: "update_images, which other agents ignore",
     QUESTIONS: "nothing; changes are reported sooner",
     STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
@@ -127,4 +130,5 @@ ANNOUNCED: tuple[str, ...] = (
     IMAGES,
     RESTART_ALSO,
     STRICT_POLICY,
+    REPAIR_WAIT,
 )

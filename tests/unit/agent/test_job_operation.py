@@ -20,9 +20,10 @@ from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker
 from nanny_ops.errors import DiskFull, HelperAway, MachineError, VerbRefused
 from nanny_ops.machine.dispatch.perform import perform
-from nanny_ops.machine.interface.verbs import JobPhase, ScriptJob, StartJob
+from nanny_ops.machine.interface.verbs import DecideJob, GetJob, JobPhase, JobState, ScriptJob, StartJob
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol.reboot import RebootRecord
+from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from tests.fakes.control_plane import AGENT, NOON, FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient, result
 
@@ -97,6 +98,29 @@ def test_job_starts_once_and_its_files_are_deleted(bench: Bench) -> None:
     assert reported["outcome"] == "ok"
     assert reported["claim"] == bench.machine.started[0].claim != ""
     assert (bench.machine.starts["op-1"], bench.machine.jobs) == (1, {})
+
+
+def test_a_job_that_waits_for_a_repair_is_reported_and_gets_the_decision(bench: Bench) -> None:
+    wait, decided = RepairWait(number=2, until="2026-01-01T04:00:00.000Z"), list[RepairDecision]()
+    numbers = iter([1, 1, 1, 2])  # the first answers have the decision on an earlier wait
+
+    def renew(request: httpx.Request) -> httpx.Response | None:
+        if not request.url.path.endswith("/renew") or not json.loads(request.content)["repair_wait"]:
+            return None
+        decision = {"number": next(numbers), "action": "continue"}
+        return httpx.Response(
+            200, json={"id": "op-1", "status": "running", "proceed": True, "repair_decision": decision}
+        )
+
+    def get(verb: GetJob) -> JobState:
+        state = bench.machine.state(verb.job_id)
+        if decided:
+            return replace(state, phase=JobPhase.DONE, result=result())
+        return replace(state, repair_wait=wait)
+
+    bench.plane.rules.insert(0, renew)
+    bench.machine.answers |= {GetJob: get, DecideJob: lambda verb: decided.append(verb.decision)}
+    assert (bench.run(REBOOT)["outcome"], decided) == ("ok", [RepairDecision(number=2, action="continue")])
 
 
 def test_the_agent_that_comes_back_reports_and_starts_nothing_again(bench: Bench) -> None:

@@ -22,7 +22,8 @@ NOT_OFFERED = {
     "add schedule": {"blackouts"},  # a task with blackouts names a window, whose module compares calendars
     "change schedule": {"blackouts"},
     # A play has its own ways to start a guest, to run steps around the task, to pause and to give up.
-    "place release upgrade": {"start_stopped", "hooks", "bake_seconds", "expires_at"},
+    # No person is there whose repair it could wait for.
+    "place release upgrade": {"start_stopped", "hooks", "bake_seconds", "expires_at", "wait_for_repair_seconds"},
     "place order": {"expires_at"},
     "sign script": {"algorithm"},  # there is one
     "set password": {"current"},  # of one's own account alone, which no program changes

@@ -28,6 +28,7 @@ from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.repair_wait import MAX_SECONDS
 from nanny_ops.protocol.signature import encode
 from tests.support.steps import CONTAINER, step
 
@@ -331,6 +332,22 @@ def test_a_release_upgrade_needs_its_own_permission_and_no_signature(tmp_path: P
     job = upgrade_job(release_script())
     assert "release-upgrade" in refused(make(tmp_path), job)[1]
     assert make(tmp_path, 'operations = ["release-upgrade"]').authorize(job).threshold == 0
+
+
+@pytest.mark.parametrize(("seconds", "is_allowed"), [(-1, False), (MAX_SECONDS, True), (MAX_SECONDS + 1, False)])
+def test_the_strict_policy_lets_an_upgrade_wait_for_a_bounded_time(
+    tmp_path: Path, seconds: int, is_allowed: bool
+) -> None:
+    authorizer, job = (
+        make(tmp_path, 'operations = ["release-upgrade"]\nown_scripts = []'),
+        upgrade_job(release_script()),
+    )
+    plan = replace(job.plan, release_upgrade=ReleaseUpgrade(wait_for_repair_seconds=seconds))
+    job = replace(job, argv=["--release=13"], plan=plan)
+    if is_allowed:
+        assert authorizer.authorize(job).plan == plan
+    else:
+        assert "out of bounds" in refused(authorizer, job)[1]
 
 
 def test_the_permission_of_a_release_upgrade_covers_no_other_script(tmp_path: Path) -> None:

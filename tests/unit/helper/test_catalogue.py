@@ -9,6 +9,7 @@ from nanny_ops.errors import VerbRefused
 from nanny_ops.helper.catalogue import Catalogue
 from nanny_ops.machine.interface.verbs import (
     CancelJob,
+    DecideJob,
     DeleteJob,
     DescribeHelper,
     DescribeTracing,
@@ -21,12 +22,14 @@ from nanny_ops.machine.interface.verbs import (
     ScriptJob,
     StartJob,
 )
+from nanny_ops.protocol.repair_wait import RepairDecision
 from tests.support.steps import step
 
 JOB = ScriptJob(job_id="a", vmid=None, script=b"", sha256="", argv=[], timeout_seconds=1, dry_run=True, output_cap=1)
 VERBS = [
     StartJob(job=JOB),
     *(kind(job_id="a") for kind in (GetJob, CancelJob, DeleteJob)),
+    DecideJob(job_id="a", decision=RepairDecision(number=1, action="continue")),
     DescribeHelper(),
     LearnKeys(keys=[]),
     step("df /"),
@@ -61,7 +64,7 @@ def test_no_verb_is_forgotten() -> None:
     authorizer, jobs = Part(), Part()
     catalogue = Catalogue(authorizer, jobs)  # type: ignore[arg-type]
     assert all(catalogue.do(verb) is not None for verb in VERBS)
-    assert jobs.asked == ["do"] * 4 + ["token_id", "state_dir", "state_dir"]
+    assert jobs.asked == ["do"] * 5 + ["token_id", "state_dir", "state_dir"]
     assert authorizer.asked == ["describe", "learn", "authorize_step"]
 
 

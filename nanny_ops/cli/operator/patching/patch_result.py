@@ -158,6 +158,10 @@ def _next_steps(ending: Ending) -> list[str]:
         return []
     steps = list(order.advice)
     needs_remedy = verdict is None or verdict.is_at_least("failed")
-    if needs_remedy and not steps and ending.outcome not in {Outcome.ROLLED_BACK, Outcome.REFUSED}:
+    if order.release_upgrade is not None:
+        needs_remedy = needs_remedy and ending.outcome != Outcome.REFUSED
+    else:
+        needs_remedy = needs_remedy and not steps and ending.outcome not in {Outcome.ROLLED_BACK, Outcome.REFUSED}
+    if needs_remedy:
         steps.append(shortened(advice(order, verdict)))
     return [*steps, f"Details: nanny-ops patch show {shortened(order.id)}"]

@@ -20,7 +20,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, Protection, SavedEvidence, Step
 from nanny_ops.protocol.text.clock import now, parse_stamp
-from nanny_ops.protocol.verdict import TargetVerdict
+from nanny_ops.protocol.verdict import UPGRADE_REMEDIES, TargetVerdict
 from nanny_ops.protocol.watch import END
 
 PACKAGES = {"package": "name", "from": "old_version", "to": "version", "action": "action", "security": "security"}
@@ -46,11 +46,12 @@ EVIDENCE_TEXTS, EVIDENCE_LINES = 3, 12
 
 
 def watch(
-    client: Client, operation: PatchOperation, *, as_json: bool, with_output: bool = True
+    client: Client, operation: PatchOperation, *, as_json: bool, with_output: bool = True, until_wait: bool = False
 ) -> tuple[PatchOperation, str]:
     """Show an order live on stderr, and return it at its end, with the name of its target.
 
-    With ``as_json`` each event is a line of JSON on stdout; the last one holds the order.
+    With ``as_json`` each event is a line of JSON on stdout; the last one holds the order. With ``until_wait`` an
+    upgrade is returned as soon as it waits for a repair.
     """
 
     def idle() -> None:
@@ -58,9 +59,12 @@ def watch(
         if seen.status == Status.PENDING:
             live.print_message(idle_notice(seen, client.agent(seen.agent_id)))
 
+    def waits() -> bool:
+        return until_wait and client.patch(operation.id).repair_wait is not None
+
     places = Places(client, [operation.target])
     followed = FollowedOrder(places.target(operation.agent_id, operation.target), Meter(planned(operation)))
-    live = Live({operation.id: followed}, as_json=as_json, idle=idle, with_output=with_output)
+    live = Live({operation.id: followed}, as_json=as_json, idle=idle, with_output=with_output, needs_person=waits)
     commands, cancel = (f"nanny-ops patch {verb} {operation.id}" for verb in ("watch", "cancel"))
     live_follow(client, "patches", operation.id, live, commands=commands, cancel=cancel)
     ended = client.patch(operation.id)
@@ -147,6 +151,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         Outcome.REHEARSAL_FAILED,
     }
     is_reason_said = is_told or bool(operation.waiting_for) or any(operation.reason in line for line in judged)
+    wait = operation.repair_wait
     return {
         "order": operation.id,
         "what": _what(operation),
@@ -166,7 +171,8 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "outcome": operation.outcome,
         "verdict": "\n".join([verdict.level, *judged]) if verdict and judged else None,
         "reason": None if is_reason_said else operation.reason,
-        "what to do": "\n".join(operation.advice) or advice(operation, verdict),
+        "failure": wait and "\n".join(wait.failure),
+        "what to do": "\n".join(wait.advice(vmid) if wait else operation.advice) or advice(operation, verdict),
         "target": kept(operation),
         "exit code": operation.exit_code or None,
         "took": None if operation.duration is None else f"{operation.duration / 1000:.1f} s",
@@ -185,9 +191,10 @@ def _what(operation: PatchOperation) -> str:
 
 def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
     """Return what to do; empty after a full success, or for an outcome that only newer releases know."""
-    if verdict is not None and verdict.marks():
+    is_upgrade = operation.release_upgrade is not None
+    if verdict is not None and (verdict.marks() or (is_upgrade and operation.outcome in UPGRADE_REMEDIES)):
         snapshot = operation.report.snapshot_name() if operation.report else None
-        return verdict.remedy(operation.target, operation.id, snapshot, is_shown=True)
+        return verdict.remedy(operation.target, operation.id, snapshot, is_shown=True, is_upgrade=is_upgrade)
     if operation.outcome == Outcome.REFUSED:
         return ""  # its reason has the remedy
     if operation.outcome in set(GOOD) or operation.outcome not in set(Outcome):

@@ -1,7 +1,7 @@
 """``nanny-ops release-upgrade``: what stands in the way of the next release, and the upgrade of a Debian guest."""
 
 import uuid
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import asdict
 from typing import Annotated, Any, get_args
 
@@ -16,17 +16,19 @@ from nanny_ops.cli.operator.support.name_lookup import ALL
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show, show_one, warn
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, print_lines, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.protocol import repair_wait
 from nanny_ops.protocol.logic import probe_text
-from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_order import Rollback
 from nanny_ops.protocol.readiness import ReadinessRow, State, state_text
 from nanny_ops.protocol.release_upgrade import SNAPSHOT_HOURS, TIMEOUT
+from nanny_ops.protocol.text.duration import write as write_duration
 from nanny_ops.protocol.text.plural import counted
 
 app = Noun(
@@ -42,7 +44,12 @@ COLUMNS: dict[str, Column] = {
     "checked": ("checked_at", age),
     "details": "summary",
 }
+MAX_WAIT_MINUTES = repair_wait.MAX_SECONDS // 60
 Words = list[str] | None
+Guest = Annotated[str, typer.Argument(metavar="GUEST", help="A guest's name or number.")]
+WaitForRepair = Annotated[
+    int, duration("If it fails, wait this long for your repair before the rollback.", unit="m", high=MAX_WAIT_MINUTES)
+]
 PANEL = "Safety"
 _SCRIPTS = prefix_callback("scripts")
 
@@ -94,9 +101,10 @@ def show_readiness(ctx: typer.Context, target: TargetName, host: AsHost = False,
 
 @app.command("run")
 def run(
-    guest: Annotated[str, typer.Argument(metavar="GUEST", help="A guest's name or number.")],
+    guest: Guest,
     override: Annotated[Words, typer.Option(help="The name of a blocker that shall not refuse it; repeatable.")] = None,
     rehearse: Annotated[bool, typer.Option("--rehearse", help="Try it on a clone of the container first.")] = False,
+    wait_for_repair: WaitForRepair = 0,
     probe: Annotated[
         Words, typer.Option(help=f"A further health check: {probe_text.FORMS}.", rich_help_panel=PANEL)
     ] = None,
@@ -132,6 +140,7 @@ def run(
         "probes": [probe_text.parse(text) for text in probe or ()],
         "hooks": [*hooks, *(patch_choice.hook("post", text) for text in post_hook or ())],
         "rehearse": rehearse,
+        **({"wait_for_repair_seconds": wait_for_repair * 60} if wait_for_repair else {}),  # older servers refuse it
         "rollback": rollback,
         "snapshot_max_age_hours": snapshot_max_age,
         "backup_storage": backup_storage,
@@ -139,36 +148,84 @@ def run(
     }
     with connect() as client:
         found = find_target(client, guest, host=False)
-        if not (yes or _confirm(_row(client, found), found.label, rolls_back=rollback == "auto")):
+        if not (yes or _confirm(_row(client, found), found.label, rollback, wait_for_repair)):
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
         placed = client.place_release_upgrade({"vmid": "", **found.address, **terms}, key=str(uuid.uuid4()))
-        if not no_wait:
-            _follow(client, placed, as_json=as_json)
-        elif as_json:
-            show_one(asdict(placed), as_json=True)
+        _follow(client, placed, GOOD, no_wait=no_wait, as_json=as_json)
+
+
+@app.command("continue")
+def continue_upgrade(guest: Guest, no_wait: NoWait = False, as_json: AsJson = False) -> None:
+    """Continue an upgrade that waits for your repair: finish the installation, reboot, and check the health.
+
+    The exit code is 1 unless the guest has Debian 13 afterwards. After another failure the upgrade waits again.
+    """
+    with connect() as client:
+        waiting = _waiting(client, find_target(client, guest, host=False))
+        _follow(client, client.continue_release_upgrade(waiting.id), GOOD, no_wait=no_wait, as_json=as_json)
+
+
+@app.command("rollback")
+def roll_back(guest: Guest, yes: Yes = False, no_wait: NoWait = False, as_json: AsJson = False) -> None:
+    """Roll back an upgrade that waits for a repair; the guest loses all that it has written since its snapshot."""
+    if as_json and not yes:
+        raise SettingsError("With --json nothing is asked; give --yes.")
+    with connect() as client:
+        found = find_target(client, guest, host=False)
+        waiting = _waiting(client, found)
+        if not (yes or prompt.confirm(f"Roll {found.label} back, and lose what it has written since its snapshot?")):
+            typer.echo("Nothing was changed.", err=True)
+            raise typer.Exit(1)
+        decided = client.roll_back_release_upgrade(waiting.id)
+        _follow(client, decided, {Outcome.ROLLED_BACK}, no_wait=no_wait, as_json=as_json)
+
+
+def _waiting(client: Client, target: Target) -> PatchOperation:
+    """Return the upgrade of a guest that waits for a repair. Raises Conflict."""
+    if target.guest is None:
+        raise Conflict(f"{target.label} is a host, and only guests are upgraded.")
+    vmid = str(target.guest["vmid"])
+    for order in client.patches(ALL, agent_id=target.agent_id, vmid=vmid, status=Status.RUNNING.value):
+        if order.repair_wait is not None:
+            return order
+        if order.release_upgrade is not None:
+            raise Conflict(f"The upgrade of {target.label} is at work; 'nanny-ops patch watch {order.id}' follows it.")
+    raise Conflict(
+        f"No upgrade of {target.label} waits for a repair. "
+        f"To undo one that has ended, use 'nanny-ops snapshot rollback {vmid}'."
+    )
+
+
+def _follow(client: Client, order: PatchOperation, wanted: Collection[str], *, no_wait: bool, as_json: bool) -> None:
+    """Show the steps, and the result or the wait for a repair; 'patch log' has apt's thousands of lines."""
+    if no_wait:
+        if as_json:
+            show_one(asdict(order), as_json=True)
         else:
-            typer.echo(placed.id)
-
-
-def _follow(client: Client, placed: PatchOperation, *, as_json: bool) -> None:
-    """Show the steps and the result; 'patch log' has apt's thousands of lines."""
-    ended, where = patch_view.watch(client, placed, as_json=as_json, with_output=False)
-    if not as_json:
+            typer.echo(order.id)
+        return
+    ended, where = patch_view.watch(client, order, as_json=as_json, with_output=False, until_wait=True)
+    if not as_json and (wait := ended.repair_wait):
+        print_lines([f"{where}: the upgrade has failed, and waits for your repair."])
+        print_lines(wait.failure, indent=2)
+        print_lines(wait.advice(ended.vmid))
+    elif not as_json:
         patch_result.show_ending(patch_result.of_order(where, ended))
-    if ended.outcome not in GOOD:
+    if ended.outcome not in wanted:
         raise typer.Exit(1)
 
 
-def _confirm(row: ReadinessRow, label: str, *, rolls_back: bool) -> bool:
+def _confirm(row: ReadinessRow, label: str, rollback: str, wait_minutes: int) -> bool:
     """Show the last check and ask. Raises Conflict if no upgrade can be ordered."""
     if row.obstacle:
         raise Conflict(row.obstacle)
     steps = (
         "The guest is checked again, gets a snapshot, and is upgraded and rebooted; its services are down meanwhile."
     )
-    undo = " If it is not as healthy as before, it is rolled back and loses what it wrote since." if rolls_back else ""
-    typer.echo("\n".join([*_lines(row), "", steps + undo]), err=True)
+    wait = f"waits {write_duration(wait_minutes * 60)} for your repair; then it " if wait_minutes else ""
+    undo = f" If it is not as healthy as before, it {wait}is rolled back and loses what it wrote since."
+    typer.echo("\n".join([*_lines(row), "", steps + undo if rollback == "auto" else steps]), err=True)
     return prompt.confirm(f"Upgrade {label} to Debian 13 now?")
 
 

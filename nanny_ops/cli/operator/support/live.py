@@ -15,7 +15,7 @@ from nanny_ops.cli.terminal.table import printable, shortened
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
 from nanny_ops.protocol.logic.progress import FOR_PROGRAMS, Meter
-from nanny_ops.protocol.operation import ENDED
+from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP
 
 #: Maximum characters kept of an unfinished line, maximum bars shown for a batch, and the shell's exit code for Ctrl-C.
@@ -68,9 +68,13 @@ class Live:
         on_terminal: bool | None = None,
         idle: Callable[[], None] = lambda: None,
         with_output: bool = True,
+        needs_person: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Initialize with the orders by their ids; without ``with_output`` only their steps are shown."""
-        self._with_output = with_output
+        """Initialize with the orders by their ids; without ``with_output`` only their steps are shown.
+
+        ``needs_person`` is asked when a running order has a new remark, and ends the view if it returns true.
+        """
+        self._with_output, self._needs_person = with_output, needs_person
         self._orders, self._as_json, self._idle = dict(orders), as_json, idle
         self._to = to or sys.stderr
         terminal = self._to.isatty() if on_terminal is None else on_terminal
@@ -94,6 +98,8 @@ class Live:
                 self._whole = self._bars.add_task("all", total=len(self._orders), state="")
             for name, data in events:
                 self._apply(name, data)
+                if name == STATUS and data["status"] == Status.RUNNING and data["reason"] and self._needs_person():
+                    break
             for order in self._orders.values():
                 self._print(order, (line for lines in order.outputs.values() for line in lines.end()))
 

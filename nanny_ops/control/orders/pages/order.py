@@ -20,6 +20,7 @@ from nanny_ops.control.orders.pages import patch_result
 from nanny_ops.control.orders.pages.output import read_progress
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import review as patch_review
+from nanny_ops.control.release_upgrades import api as release_upgrade_api
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.reboot import RebootRequest
@@ -140,6 +141,22 @@ async def cancel_order(visit: AsVisit, order_id: str) -> Response:
     """Cancel an order."""
     await order_api.cancel_order_as(visit.control, visit.person, order_id)
     return visit.back()
+
+
+@router.post("/orders/{order_id}/continue")
+@directory.action("Continue an upgrade after a repair", "/console/orders?state=open")
+async def continue_upgrade(visit: AsVisit, order_id: str) -> Response:
+    """Continue a release upgrade that waits for a repair."""
+    await release_upgrade_api.continue_release_upgrade(order_id, visit.person, visit.control)
+    return visit.redirect(f"/console/orders/{order_id}", "The upgrade continues.")
+
+
+@router.post("/orders/{order_id}/rollback")
+@directory.action("Roll back an upgrade that waits", "/console/orders?state=open")
+async def roll_back_upgrade(visit: AsVisit, order_id: str) -> Response:
+    """Roll back a release upgrade that waits for a repair."""
+    await release_upgrade_api.roll_back_release_upgrade(order_id, visit.person, visit.control)
+    return visit.redirect(f"/console/orders/{order_id}", "The guest will be rolled back.")
 
 
 @router.post("/reboots")

@@ -7,6 +7,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
@@ -39,7 +40,7 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     A patch that a later one has superseded has no next step.
     """
     found: list[str] = []
-    if verdict.breakage is None:
+    if verdict.breakage is None or patch_upgrade.is_upgrade(patch):  # no package of an upgrade can be held back
         return found
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     if not verdict.breakage.package and ranking.versions:

@@ -16,6 +16,8 @@ from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary, cached_summaries
 from nanny_ops.control.rollouts.store.rollout_store import IS_OPEN, TARGETS, Target
 
+#: Stands for the kind of an upgrade that has failed, and waits for a repair.
+REPAIR = "repair"
 _TEAM, _SCOPE = bindparam("team", type_=Text), bindparam("scope", type_=Text)
 _AGENT_SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
 _ACTIVE = (agents.c.team_id == _TEAM) & (agents.c.status != "revoked")
@@ -40,6 +42,7 @@ _CLUSTER = select(clusters.c.quorate, clusters.c.nodes, clusters.c.body["ha"]).w
 _HELD = (
     select(operations.c.id, operations.c.team_id, operations.c.kind, operations.c.target, operations.c.agent_id)
     .add_columns(_AGENT_SCOPE.label("scope"), operations.c.request["mode"].as_string().label("mode"))
+    .add_columns(operations.c.request[("repair_wait", "until")].as_string().label("repair_until"))
     .join(agents, agents.c.id == operations.c.agent_id)
     .where(operations.c.held_until > bindparam("now"))
 )
@@ -131,9 +134,9 @@ def votes(tx: Tx, scope: str) -> dict[str, tuple[int, bool]]:
 
 
 def targets_in_change(tx: Tx, team_id: str, now: datetime) -> dict[tuple[str, str], str]:
-    """Return the targets that an order is changing, or may still be, each with the kind of the order."""
+    """Return the targets that an order is changing, or may still be, each with its kind or :data:`REPAIR`."""
     return {
-        (row.scope, target_key(row.agent_id, row.target)): row.kind
+        (row.scope, target_key(row.agent_id, row.target)): REPAIR if row.repair_until else row.kind
         for row in tx.connection.execute(_HELD, {"now": now})
         if row.team_id == team_id and row.mode != "dry-run"
     }

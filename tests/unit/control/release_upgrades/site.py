@@ -1,6 +1,6 @@
 """What the agent ``a1`` of the fixture ``fleet`` reports of checks and upgrades of web1."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from fastapi.testclient import TestClient
@@ -12,6 +12,7 @@ from tests.support.operator_client import place_patch
 WEB1 = {"agent_id": "a1", "vmid": 100}
 NESTING = {"name": "nesting", "level": "blocker", "text": "It lacks <b>nesting</b>.", "remedy": "Run 'pct set'."}
 CLUSTER = {"name": "postgresql", "level": "attention", "text": "15/main stays.", "remedy": "Run pg_upgradecluster."}
+FAILURE = 'dovecot.service said: "<b>mail_location</b>: Unknown setting"'
 DEBIAN_12 = {"distribution": "debian", "release": "12", "next_release": "13", "upgradable": True}
 BLOCKED = DEBIAN_12 | {"state": "blocked", "checks": [NESTING, CLUSTER], "removals": ["php8.2-fpm"], "packages": 240}
 
@@ -61,7 +62,17 @@ def finish(fleet: TestClient, order_id: str, now: datetime, outcome: str = "ok")
         "rolled_back": outcome == "rolled_back",
         "protection": {"kind": "snapshot", "name": "nanny-1", "ours": True, "made_at": stamp(now)},
     }
-    Reporter(fleet).finish(order_id, "nginx", success=is_good, outcome=outcome, report=report)
+    Reporter(fleet).finish(order_id, "nginx", success=is_good, outcome=outcome, report=report, claim="c")
+
+
+def report_wait(fleet: TestClient, order_id: str, now: datetime, number: int | None = 1) -> dict[str, Any]:
+    """Begin an upgrade, renew its lease with this wait or with none, and return the answer."""
+    path = f"/api/operations/{order_id}"
+    lease = fleet.post(f"{path}/ack", json={"state": "running", "claim": "c"}).json()["lease"]
+    wait = number and {"number": number, "until": stamp(now + timedelta(hours=4)), "failure": [FAILURE]}
+    answer = fleet.post(f"{path}/renew", json={"lease": lease, "repair_wait": wait, "remark": f"Wait {number}."})
+    assert answer.status_code == 200, answer.text
+    return dict(answer.json())
 
 
 def change(fleet: TestClient, work: Any) -> Any:

@@ -15,9 +15,9 @@ from nanny_ops.cli.operator.fleet import snapshot
 from nanny_ops.cli.operator.patching import release_upgrade
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.watch import END
+from nanny_ops.protocol.watch import END, STATUS
 from tests.support.tree import ROOT
-from tests.unit.control.release_upgrades.site import BLOCKED, answer_check, finish
+from tests.unit.control.release_upgrades.site import BLOCKED, FAILURE, answer_check, finish, report_wait
 
 PAGE = (ROOT / "docs" / "release-upgrades.md").read_text()
 APPS = {"release-upgrade": release_upgrade, "snapshot": snapshot}
@@ -37,7 +37,13 @@ def typed(fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch) -> 
         if key.startswith("readiness"):
             answer_check(fleet, key, BLOCKED)
         elif key.startswith("patch"):
-            finish(fleet, key, now)
+            spec = fleet.get(f"/api/orders/{key}").json()["spec"]
+            if spec["release_upgrade"]["wait_for_repair_seconds"] and not spec.get("repair_decision"):
+                report_wait(fleet, key, now)
+                status = {"status": "running", "outcome": None, "reason": "It waits.", "silent_since": None}
+                return iter([(STATUS, {"operation_id": key, **status}), (STATUS, {})])  # the second is never read
+            action = spec.get("repair_decision", {}).get("action")
+            finish(fleet, key, now, "rolled_back" if action == "rollback" else "ok")
         else:
             fleet.post(f"/api/orders/{key}/result", json={"outcome": "ok"})
         return iter([(END, {})])
@@ -61,14 +67,23 @@ def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
     for line in re.findall(r"^nanny-ops (?:release-upgrade|snapshot) .*$", PAGE, re.MULTILINE):
         if " run " in line:  # each upgrade begins with Debian 12
             typed("nanny-ops release-upgrade check web1")
+        if "release-upgrade rollback" in line:
+            typed("nanny-ops release-upgrade check web1")
+            typed("nanny-ops release-upgrade run web1 --wait-for-repair 1h")
         result = typed(line)
-        assert result.exit_code == 0, (line, result.output)
+        assert result.exit_code == ("--wait-for-repair" in line), (line, result.output)
         printed[line.removeprefix("nanny-ops ")] = result.output
     assert "Not checked: db1: It is not running." in printed["release-upgrade check"]
     assert "It lacks <b>nesting</b>." in printed["release-upgrade list --state blocked"]
     for text in ("Blocker: nesting", "Run 'pct set'.", "php8.2-fpm", "release-upgrade run 100 --override nesting"):
         assert text in printed["release-upgrade show web1"]
     assert "something to do: postgresql" in printed["release-upgrade run web1"]
+    waiting = " ".join(printed["release-upgrade run web1 --wait-for-repair 4h"].split())
+    for text in ("it waits 4h for your repair", FAILURE, "'nanny-ops release-upgrade continue 100'"):
+        assert text in waiting
+    assert "upgraded to Debian 13" in printed["release-upgrade continue web1"]
+    for text in ("rolled back", "/etc/nanny-ops/repairs.d", "--wait-for-repair"):
+        assert text in printed["release-upgrade rollback web1"]
     assert "returns to the old one" in printed["snapshot rollback web1"]
 
 
@@ -89,6 +104,12 @@ def test_a_check_without_a_result_fails_with_its_reason(
     monkeypatch.setattr(Client, "wait", lambda _, key: fleet.post(f"/api/readiness-checks/{key}/result", json=refused))
     result = typed("nanny-ops release-upgrade check web1")
     assert (result.exit_code, "has no result (refused). Not now." in result.output) == (1, True)
+
+
+@pytest.mark.parametrize("verb", ["continue", "rollback"])
+def test_only_an_upgrade_that_waits_can_be_decided(typed: Type, verb: str) -> None:
+    with pytest.raises(NannyError, match=r"No upgrade of 100 web1 on pve1 waits.*snapshot rollback 100"):
+        typed(f"nanny-ops release-upgrade {verb} web1")
 
 
 def test_a_node_is_refused_with_the_reason(fleet: TestClient, typed: Type) -> None:

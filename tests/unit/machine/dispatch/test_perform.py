@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.machine.dispatch.perform import perform
 from nanny_ops.machine.interface.verbs import (
     CancelJob,
+    DecideJob,
     DeleteJob,
     DescribeHost,
     DescribeTracing,
@@ -73,7 +74,7 @@ def test_unreachable_proxmox_is_reported_as_a_problem(tmp_path):
 
 def test_no_verb_is_forgotten():
     tried = {DescribeHost, ReadMetrics, ReadProxmox, VerifySignature, StartJob, GetJob, CancelJob, DeleteJob}
-    assert set(get_args(Verb)) == tried | {FindControlPlane, ReadPrivileges, RunStep, DescribeTracing}
+    assert set(get_args(Verb)) == tried | {DecideJob, FindControlPlane, ReadPrivileges, RunStep, DescribeTracing}
 
 
 def test_perform_runs_a_step_and_describes_tracers(tmp_path):

@@ -23,6 +23,7 @@ from nanny_ops.machine.interface.frame import (
 from nanny_ops.machine.interface.update_verbs import UpdateVerb
 from nanny_ops.machine.interface.verbs import (
     CancelJob,
+    DecideJob,
     DeleteJob,
     DescribeHelper,
     DescribeTracing,
@@ -45,6 +46,7 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.diagnosis import CommandResult, StepResults
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.prune import Doomed, Removal
+from nanny_ops.protocol.repair_wait import RepairDecision
 from nanny_ops.protocol.signature import Endorsement, SigningKey
 from tests.support.steps import CONTAINER, step
 
@@ -66,6 +68,7 @@ ASKED = [
     StartJob(job=JOB),
     StartJob(job=replace(JOB, vmid=None)),
     *(kind(job_id="a") for kind in (GetJob, CancelJob, DeleteJob)),
+    DecideJob(job_id="a", decision=RepairDecision(number=1, action="continue")),
     StartJob(job=RebootJob(job_id="r", vmid=101, reason="new libc", timeout_seconds=60)),
     StartJob(
         job=PruneJob(job_id="p", vmid=101, snapshots=[Doomed(name="nanny-1", operation_id="a")], timeout_seconds=60)
@@ -115,6 +118,7 @@ def test_verb_list_is_exactly_the_expected_set():
         "StartJob readiness",
         "GetJob",
         "CancelJob",
+        "DecideJob",
         "DeleteJob",
     }
     versions = {"LookUpdate", "StageUpdate", "SwitchUpdate", "ConfirmUpdate", "EndUpdate"}

@@ -1,0 +1,52 @@
+"""A release upgrade that has failed, and waits for a person's repair before it goes back."""
+
+from dataclasses import dataclass, field
+from typing import Annotated, Literal
+
+from annotated_types import Ge, Le, MaxLen
+
+#: The longest wait in seconds, and how often one upgrade may wait.
+MAX_SECONDS, MAX_WAITS = 48 * 3600, 10
+#: The lines on a failure, and the characters of each.
+MAX_LINES, MAX_LINE = 12, 2000
+
+Number = Annotated[int, Ge(1), Le(MAX_WAITS)]
+Action = Literal["continue", "rollback"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class RepairWait:
+    """An upgrade's wait for a repair; its guest is as the failure has left it, and keeps its snapshot."""
+
+    #: It counts the waits of one upgrade.
+    number: Number
+    #: UTC in ISO 8601; without a decision the node rolls the guest back then.
+    until: Annotated[str, MaxLen(64)]
+    #: What has failed, what the failing services said, and the suspects.
+    failure: Annotated[list[Annotated[str, MaxLen(MAX_LINE)]], MaxLen(MAX_LINES)] = field(default_factory=list)
+
+    def headline(self) -> str:
+        """Return its state in one sentence."""
+        return f"The upgrade has failed, and waits for a repair until {self.until}."
+
+    def advice(self, guest: str) -> list[str]:
+        """Return what a person can do; ``guest`` is the number or name by which commands find it."""
+        return [
+            f"Repair the guest; 'nanny-ops release-upgrade show {guest}' has the remedies that are known.",
+            f"Then 'nanny-ops release-upgrade continue {guest}' finishes the installation, reboots and checks it.",
+            f"'nanny-ops release-upgrade rollback {guest}' goes back now; else the node does so at {self.until}.",
+            "A rollback loses all that the guest has written since its snapshot, also during this wait.",
+        ]
+
+
+@dataclass(frozen=True, kw_only=True)
+class RepairDecision:
+    """How a person has ended the wait with this number."""
+
+    number: Number
+    action: Action
+
+
+def longest(wait_seconds: int, timeout_seconds: int) -> int:
+    """Return the seconds that all waits of an upgrade can add to it, each with the installation that follows."""
+    return MAX_WAITS * (wait_seconds + timeout_seconds) if wait_seconds else 0

@@ -1,0 +1,142 @@
+"""An upgrade that waits for a repair, as the control plane shows it and passes a decision on."""
+
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.cli.operator.patching import patch_view
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.notifications import event_text, rule
+from nanny_ops.control.orders import capacity, leases
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.rollouts.availability import Availability, Obstacle
+from nanny_ops.protocol.agents.feature import ANNOUNCED, REPAIR_WAIT
+from nanny_ops.protocol.release_upgrade import REPAIRS
+from nanny_ops.protocol.text.clock import EPOCH
+from tests.support.operator_client import sign_in_as
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.release_upgrades.site import FAILURE, WEB1, change, finish, place, report_wait
+
+FOUR_HOURS = {"wait_for_repair_seconds": 4 * 3600}
+
+
+@pytest.fixture
+def waiting(fleet: TestClient, now: datetime) -> str:
+    order_id = place(fleet, **FOUR_HOURS)
+    assert report_wait(fleet, order_id, now)["repair_decision"] is None
+    return order_id
+
+
+def events(fleet: TestClient) -> list[dict[str, Any]]:
+    return list(fleet.get("/api/proxmox/events?kind=patch.waiting").json()["items"])
+
+
+def shown(fleet: TestClient, order_id: str, now: datetime) -> dict[str, Any]:
+    """Return the fields of 'patch show'."""
+    order = change(fleet, lambda tx: patch_kind.KIND.to_detail(tx, order_store.find(tx, order_id), now))
+    return patch_view.summary(order)
+
+
+def test_the_order_the_console_and_a_message_say_what_failed_and_what_to_do(
+    fleet: TestClient, waiting: str, now: datetime
+) -> None:
+    fields = shown(fleet, waiting, now)
+    assert (fields["failure"], "release-upgrade continue 100" in fields["what to do"]) == (FAILURE, True)
+    (event,) = events(fleet)
+    text = change(fleet, lambda tx: event_text.describe(tx, TEAM, event))
+    assert text.title == "web1 on pve1: upgrade to Debian 13 failed, and waits for a repair"
+    assert (rule.severity(event), text.lines[0], text.path) == ("failure", FAILURE, f"/console/orders/{waiting}")
+    assert "release-upgrade rollback 100" in " ".join(text.lines)
+    for role in ("operator", "viewer"):
+        page = sign_in_as(fleet, role).get(f"/console/orders/{waiting}").text
+        assert "&lt;b&gt;mail_location" in page
+        assert (f"/console/orders/{waiting}/continue" in page) == (role == "operator")
+
+
+@pytest.mark.parametrize("action", ["continue", "rollback"])
+def test_a_decision_reaches_the_agent_and_ends_that_wait_only(
+    fleet: TestClient, waiting: str, now: datetime, action: str
+) -> None:
+    assert fleet.post(f"/api/patches/{waiting}/{action}").json()["repair_wait"] is None
+    assert report_wait(fleet, waiting, now)["repair_decision"] == {"number": 1, "action": action}
+    assert fleet.post(f"/api/patches/{waiting}/continue").status_code == 409
+    report_wait(fleet, waiting, now, 2)
+    assert (fleet.get(f"/api/patches/{waiting}").json()["repair_wait"]["number"], len(events(fleet))) == (2, 2)
+
+
+def test_a_restarted_agent_causes_no_second_message(fleet: TestClient, waiting: str, now: datetime) -> None:
+    report_wait(fleet, waiting, now, None)
+    assert fleet.post(f"/api/patches/{waiting}/continue").status_code == 409
+    report_wait(fleet, waiting, now)
+    assert (fleet.post(f"/api/patches/{waiting}/continue").status_code, len(events(fleet))) == (200, 1)
+
+
+def test_it_outlasts_its_time_limit_and_takes_no_decision_after_its_end(
+    fleet: TestClient, waiting: str, now: datetime
+) -> None:
+    later = now + timedelta(hours=6)
+    assert change(fleet, lambda tx: leases.sweep(tx, later)) == []
+    report_wait(fleet, waiting, now - timedelta(hours=4), 2)
+    assert "its node rolls the guest back" in fleet.post(f"/api/patches/{waiting}/continue").text
+
+
+def test_it_holds_its_guest_but_no_slot_of_its_node(fleet: TestClient, waiting: str, now: datetime) -> None:
+    same = fleet.post("/api/patches", json=WEB1 | {"mode": "apply"}).json()["id"]
+    host = fleet.post("/api/patches", json={"agent_id": "a1", "mode": "apply"}).json()["id"]
+    assert fleet.post(f"/api/operations/{same}/ack", json={"state": "running", "claim": "d"}).status_code == 423
+
+    def must_wait(tx: Any) -> bool:
+        return capacity.wait(tx, order_store.find(tx, host), capacity.Bounds(node=1), now, EPOCH) is not None
+
+    assert not change(fleet, must_wait)
+    fleet.post(f"/api/patches/{waiting}/continue")
+    assert change(fleet, must_wait)
+
+
+def test_a_rollout_leaves_the_guest_out_instead_of_waiting_for_it(
+    fleet: TestClient, waiting: str, now: datetime
+) -> None:
+    def obstacle(tx: Any) -> Obstacle | None:
+        found = Availability(tx, TEAM, [], now)
+        return found.obstacle(found.find(("c1", "lxc:100")), "patch")
+
+    assert change(fleet, obstacle) == Obstacle("permanent", "The release upgrade of web1 waits for a repair.")
+
+
+@pytest.mark.parametrize(
+    "fields", [{"rollback": "never"}, {"overrides": ["no-snapshot"]}, {"wait_for_repair_seconds": 49 * 3600}]
+)
+def test_a_wait_needs_a_rollback_and_an_end(fleet: TestClient, fields: dict[str, Any]) -> None:
+    answer = fleet.post("/api/release-upgrades", json=WEB1 | FOUR_HOURS | fields)
+    assert (answer.status_code, "wait_for_repair_seconds" in answer.text) == (422, True)
+
+
+def test_an_older_agent_gets_no_upgrade_that_shall_wait(fleet: TestClient) -> None:
+    order_id = place(fleet, **FOUR_HOURS)
+    change(fleet, lambda tx: agent_store.change(tx, "a1", features=list(set(ANNOUNCED) - {REPAIR_WAIT})))
+    assert not fleet.post(f"/api/operations/{order_id}/ack", json={"state": "running", "claim": "c"}).json()["proceed"]
+    answer = fleet.post("/api/release-upgrades", json=WEB1 | FOUR_HOURS)
+    assert (answer.status_code, "cannot wait for a repair" in answer.text) == (409, True)
+    assert place(fleet)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "step"),
+    [
+        ("rolled_back", "--wait-for-repair"),
+        ("rehearsal_failed", REPAIRS),
+        ("not_rebooted", "'nanny-ops reboot 100'"),
+        ("unhealthy", "'nanny-ops snapshot rollback nanny-1'"),
+    ],
+)
+def test_the_remedy_of_a_failed_upgrade_names_a_step_that_it_has(
+    fleet: TestClient, now: datetime, outcome: str, step: str
+) -> None:
+    finish(fleet, order_id := place(fleet), now, outcome)
+    remedy = shown(fleet, order_id, now)["what to do"]
+    assert (step in remedy, "--force" in remedy, "patch show" in remedy) == (True, False, False), remedy
+    page = sign_in_as(fleet, "viewer").get(f"/console/orders/{order_id}").text
+    assert step.strip("'") in page
