@@ -33,7 +33,7 @@ class Fetcher:
             self._old = pull.details(self.context.target, self.found.images)
             self._rooms = pull.rooms(self.context.target, self.found.engine, self._old)
         if service.image_id not in self._old:
-            raise MachineError("Docker does not know the image that runs.")
+            raise MachineError("Docker no longer has the image that runs. Run 'docker compose up -d' there.")
         return self._old[service.image_id]
 
     def new(self, service: Service, digest: str) -> Pulled:
