@@ -46,7 +46,8 @@ def with_plan(
     if IMAGES not in agent.features:
         return spec
     guest = Guest.of(tx, patch_status_store.find(tx, *place))
-    is_stale = guest.known.asked_at <= now - INTERVAL
+    # The guest's earlier answers say nothing about the images that this patch puts in place.
+    is_stale = guest.known.asked_at <= now - INTERVAL or (spec.update_images and spec.mode == "apply")
     ask = {item.image for item in guest.for_guest() if is_stale or not (item.newest or item.problem)}
     remove = _unneeded(tx, guest.known, place[0], vmid) if spec.update_images else []
     return replace(spec, images=ImagePlan(ask=sorted(ask), remove=remove))

@@ -101,6 +101,14 @@ def test_the_guest_asks_while_the_control_plane_gets_no_answer_and_no_longer(sit
     assert (asked_by_guest(site), site.images()["db"].state) == ([], "pending")
 
 
+def test_an_image_that_only_the_guest_can_ask_for_is_up_to_date_right_after_its_update(site: Site) -> None:
+    site.respond = time_out
+    site.check()
+    assert asked_by_guest(site) == [APP]
+    site.patch()
+    assert (site.runs["db"], site.images()["db"].state) == (TWO, "up_to_date")
+
+
 def test_the_digest_of_a_platform_is_not_compared_with_that_of_an_index(site: Site) -> None:
     def respond(request: httpx.Request) -> httpx.Response:
         digest, kind = (THREE, INDEX) if request.url.path.endswith("latest") else (ONE, MANIFEST)
