@@ -193,6 +193,7 @@ if [ "$code" -ne 0 ] && [ -z "$stopped$half$missed" ]; then # a hook of apt has 
 fi
 if [ -n "$stopped$trouble" ] || [ "$code" -ne 0 ]; then
     report_state false
+    cat "$work/failed"
     [ "$code" -ne 0 ] || code=100 # the rest went well
     echo "$self: apt-get ended with exit code $code${trouble:-$(describe_cause "$work/errors")}." >&2
     changes <"$work/changed"

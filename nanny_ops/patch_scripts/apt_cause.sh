@@ -15,26 +15,46 @@ join() { # join lines with this separator
     awk -v between="$1" 'NR > 1 { printf "%s", between } { printf "%s", $0 }'
 }
 
-# Print one cause per line, the most specific first. Arguments: files with output.
-causes() {
-    awk "$awk_words"'
+# Print one cause per line, the most specific first; or with "packages", the rows of failed_packages.
+read_failures() { # causes or packages, files with output
+    wanted_rows=$1 && shift
+    awk -v wanted="$wanted_rows" "$awk_words"'
     function add(rank, text) { if (!(text in printed)) { printed[text] = ++count; found[rank] = found[rank] text "\n" } }
     function detail(line) { # the first three lines and the last
         line = words(line)
         if (line != "" && ++details <= 3) more = more (more == "" ? "" : "; ") line
         else if (line != "") final = "; " line
     }
-    function first(pattern,    i) { for (i = 1; i <= said; i++) if (tolower(speech[i]) ~ pattern) return i }
+    # What systemd and its helpers say about any service that has failed.
+    function is_frame(line) {
+        return line ~ /^(systemd\[1\]: |Job for |See "|invoke-rc\.d: |Could not execute systemctl|[^ ]+ [^ ]+\.service - )/ ||
+            line ~ /^(Loaded|Active|Invocation|Docs|Process|Main PID|Status|Tasks|Memory|Mem peak|CPU|CGroup|Drop-In|TriggeredBy): /
+    }
+    function first(pattern,    i) { for (i = 1; i <= said; i++) if (tolower(speech[i]) ~ pattern && !is_frame(speech[i])) return i }
+    function decisive(    i) { # the number of the line in which a script names the cause
+        i = first("no space left|quota exceeded|read-only file|out of memory|cannot allocate")
+        if (!i) i = first("(^|[^a-z])(fatal|emerg|panic)([^a-z-]|$)")
+        if (!i) i = first("denied|not permitted|already in use")
+        return i ? i : first("(^|[^a-z])(error|e:|cannot|could not|unable to|invalid|not found|no such|no longer|unknown|failed)([^a-z-]|$)")
+    }
     function before(    text, i) { # the last three lines of a script, after an earlier one that names a cause
-        i = first("no space left|quota exceeded|read-only file|out of memory|cannot allocate|denied|not permitted|already in use")
-        if (!i) i = first("(^|[^a-z])(error|fatal|emerg|e:|cannot|could not|unable to|invalid|not found|no such|failed)([^a-z-]|$)")
+        i = decisive()
         if (i && i < said - 2) text = speech[i]
         for (i = (said > 3 ? said - 2 : 1); i <= said; i++) text = text (text == "" ? "" : "; ") speech[i]
         said = 0
         return text == "" ? "" : " (output: " text ")"
     }
+    function tell(is_script,    part, row, at, i) {
+        split(subject, part, "_"); gsub(/%3[aA]/, ":", part[2]); gsub(/%2[bB]/, "+", part[2])
+        row = part[1] "\t" part[2] "\t"
+        at = is_script ? decisive() : 0
+        for (i = said; is_script && !at && i > 0; i--) if (!is_frame(speech[i])) at = i
+        for (i = 1; is_script && i <= said; i++) if (i == at || i > said - 30) print row (i == at ? "true" : "false") "\t" speech[i]
+        print row (at ? "false" : "true") "\t" more
+    }
     function close_block() {
         more = more final; final = ""
+        if (wanted == "packages" && block == "dpkg" && more !~ /^dependency problems/) tell(more ~ /subprocess|script/)
         if (block == "dpkg" && more ~ /^dependency problems/) add(3, subject ": " (lacking == "" ? more : lacking))
         else if (block == "dpkg") add(1, subject (more == "" ? "" : ": " more) (more ~ /subprocess|script/ ? before() : ""))
         else if (block == "error") add(rank, subject (more == "" ? "" : ": " more))
@@ -69,14 +89,22 @@ causes() {
     /^[0-9]+ upgraded, / { said = 0; next }
     /^(Reading|Building|Calculating|Correcting|Fetched|Get:|Hit:|\(Reading)/ { next }
     /^(W|N|Warning|Notice): |^debconf: |^Errors were encountered|^$/ { next }
-    { speech[++said] = words($0) }
+    { line = $0; sub(/^[A-Z][a-z][a-z] [ 0-9][0-9] [0-9:]+ [^ ]+ /, "", line); speech[++said] = words(line) } # as a journal has it
     END {
         close_block()
+        if (wanted == "packages") exit
         if (!count && said) add(1, speech[said])
         own = found[1] found[2]
         printf "%s", (own != "" ? own : found[3] != "" ? found[3] : found[4])
     }
     ' "$@"
+}
+causes() { # files with output
+    read_failures causes "$@"
+}
+# Print a note for each line of each package that has failed by itself, and not for lack of another.
+failed_packages() { # files with output
+    read_failures packages "$@" | sed "s/^\([^$tab]*\):$native$tab/\1$tab/" | notes failed name version decisive: line
 }
 # Print the two most specific causes after a colon, or nothing.
 describe_cause() {

@@ -67,10 +67,11 @@ attempt() { # arguments for apt-get; its exit code is in "code"
 }
 
 # Install the plan. A version that cannot be downloaded or unpacked is barred, and the rest is planned again. Afterwards
-# $work/barred lists such versions, and "trouble" says why dpkg failed.
+# $work/barred lists such versions, "trouble" says why dpkg failed, and $work/failed has the notes on those packages.
 carry_out() {
     round=0 trouble=''
     : >"$work/named"
+    : >"$work/failed"
     while :; do
         cat "$work/plan" >>"$work/planned"
         cat "$work/names" >>"$work/named"
@@ -87,7 +88,9 @@ carry_out() {
         } >"$work/more"
         if [ ! -s "$work/more" ]; then
             trouble=${trouble:-$(describe_cause "$work/errors")}
+            : >"$work/settled"
             configure_rest
+            failed_packages "$work/errors" "$work/settled" >>"$work/failed"
             [ -z "$(interrupted)" ] || return
             refused_archives >"$work/more"
         fi

@@ -173,6 +173,7 @@ conclude() { # exit code, and the reason unless it is 0
     [ -z "$half" ] || note interrupted what "$half" repaired: false
     report_system
     report_inventory apt "$native"
+    [ ! -e "$work/failed" ] || cat "$work/failed"
     [ "$1" -eq 0 ] || echo "$self: $2" >&2
     differences "$work/before" "$work/after" | changes
     exit "$1"
@@ -190,6 +191,7 @@ install_step() { # title, arguments for apt-get
     fi
     if [ -e "$place/switched" ]; then repair_step "$@"; fi # the repairs are meant for the new release
     [ -z "$stopped" ] || conclude "$stopped" "it was stopped during 'apt-get $*'."
+    [ "$code" -eq 0 ] || failed_packages "$work/errors" >"$work/failed"
     [ "$code" -eq 0 ] || conclude 100 "'apt-get $*' ended with exit code $code$(describe_cause "$work/errors")${unrepaired:+; $unrepaired}."
     unrepaired=''
     echo "$title" >>"$place/steps"

@@ -84,6 +84,7 @@ repair_last() {
     if [ -s "$work/repairs" ] || $resumes; then finish_dpkg; fi
     [ -z "$stopped" ] || conclude "$stopped" "it was stopped during the repairs."
     damage=$(interrupted)
+    [ -z "$damage" ] || failed_packages "$work/finished" >"$work/failed"
     [ -z "$damage" ] || conclude 100 "dpkg could not finish $damage$(describe_cause "$work/finished")."
     [ -z "$unrepaired" ] || conclude 10 "$unrepaired."
     [ ! -s "$work/repairs" ] || note warning text "Prepared repairs have run: $(sed 's|.*/||' "$work/repairs" | join ', ')."

@@ -20,6 +20,9 @@ Milliseconds = Annotated[int, Ge(0), Le(2**53)]
 
 #: Maximum number of entries in the lists of a report.
 MAX_LEFT, MAX_PATHS, MAX_STEPS, MAX_EVIDENCE = 10_000, 1_000, 256, 16
+#: When dpkg has stopped: the kind of evidence that a failed package has printed, which is also why it is a suspect; and
+#: the kind that has a sentence for each service that fails then.
+INSTALLATION, SERVICE_LIST = "installation", "service_list"
 
 #: Losses that show only at the next start.
 LATENT = frozenset({"disabled", "cannot_start"})
@@ -167,7 +170,7 @@ class SavedEvidence:
 
     #: Such as ``nginx.service``.
     subject: Name
-    #: log, status, config_test, page or answer.
+    #: log, status, config_test, page, answer, installation or service_list.
     kind: Word = ""
     text: Annotated[str, MaxLen(8192)] = ""
     #: The line of ``text`` that most likely shows the cause; empty if none does.
@@ -187,7 +190,7 @@ class Suspect:
     #: named (the error names its file or module), unit (it owns the failing unit or its program), logged (the stack
     #: trace names its file), configuration (it has changed a file that the service reads), script (its installation
     #: restarts the service), runtime (it belongs to the service's language), library (the service loads or needs it),
-    #: or neighbour (it belongs to another service of the target).
+    #: neighbour (it belongs to another service of the target), or installation (dpkg could not install it).
     why: Word = ""
 
 
@@ -299,6 +302,10 @@ class PatchReport:
     removed: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: Further notes, such as warnings of the script.
     notes: Annotated[list[Sentence], MaxLen(MAX_STEPS)] = field(default_factory=list)
+
+    def failed_packages(self) -> list[Suspect]:
+        """Return the suspects that dpkg could not install."""
+        return [suspect for suspect in self.suspects if suspect.why == INSTALLATION]
 
     def snapshot_name(self) -> str | None:
         """Return the snapshot from before this job; empty if it has none any more, and None if it does not say."""

@@ -230,6 +230,7 @@ _TOLD_BY_BREAKAGE = frozenset(
 _SMALL_WORDS = frozenset({"the", "page", "socket", "it", "its"})
 #: How sure it is that a package has broken a target, by the reason for the suspicion.
 CERTAINTY = {
+    "installation": "certain: its installation failed",
     "named": "very likely: the error names a part of it",
     "unit": "likely: it owns the failing service",
     "logged": "likely: the log names one of its files near the error",

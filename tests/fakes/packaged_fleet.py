@@ -18,10 +18,13 @@ from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import (
+    INSTALLATION,
+    Interrupted,
     PatchReport,
     ProbeResult,
     Protection,
     RemainingPackage,
+    SavedEvidence,
     ServiceChange,
     Suspect,
     System,
@@ -54,6 +57,9 @@ class Guest:
     has_snapshots: bool = True
     is_healthy: bool = True
     has_dead_repository: bool = False
+    #: Versions whose script fails, and whether it is the one after the unpacking; then it is half installed.
+    stops_at: dict[tuple[str, int], bool] = field(default_factory=dict)
+    interrupted: Interrupted | None = None
     #: Its snapshots and backups by name, and the versions of each patch that was rolled back.
     kept: set[str] = field(default_factory=set)
     rollbacks: list[dict[str, int]] = field(default_factory=list)
@@ -131,14 +137,22 @@ class PackagedFleet(ScheduledFleet):
         due = {name: self.newest[name] for name, version in guest.has.items() if version < self.newest[name]}
         why = {name: _why_left(spec, name, version) for name, version in due.items()}
         new = {name: version for name, version in due.items() if not why[name]}
+        stops = [version for version in new.items() if version in guest.stops_at and spec.mode == "apply"]
+        new = {
+            name: number for name, number in new.items() if (name, number) not in stops or guest.stops_at[name, number]
+        }
         changes = [PackageChange(**self._update(guest, name)) for name in new]
         left = [RemainingPackage(**self._update(guest, name), why=why[name]) for name in due if why[name]]
         outcome = "partial" if guest.has_dead_repository else "ok" if new else "nothing_to_do"
         found = PatchReport(system=System(id="debian", version="13"), left=left, reboot_required=False)
         if spec.dry_run_probes:
             found = replace(found, probes=[ProbeResult(name=SERVICE, stage="before", healthy=guest.is_healthy)])
-        if spec.mode == "apply" and new:
+        if guest.interrupted:
+            outcome, changes, found = "quarantined", [], replace(found, interrupted=guest.interrupted)
+        elif spec.mode == "apply" and new:
             outcome, found = self._install(job, guest, new, outcome, found)
+        if stops:
+            outcome, found = "script_failed", _stopped(guest, *stops[0], found)
         if spec.rehearse and spec.mode == "apply" and new:
             tried = Rehearsal(result="passed", versions=[f"{name}={new[name]}" for name in new], unproven=["sync"])
             found = replace(found, rehearsal=tried)
@@ -182,6 +196,18 @@ class PackagedFleet(ScheduledFleet):
         guest.has |= new
         guest.is_healthy &= not bad
         return "unhealthy" if bad else outcome, found
+
+
+def _stopped(guest: Guest, name: str, version: int, found: PatchReport) -> PatchReport:
+    """Return the report of a patch in which the script of a package has failed."""
+    if guest.stops_at[name, version]:
+        guest.interrupted = Interrupted(what=f"{name} (half-configured)")
+    return replace(
+        found,
+        interrupted=guest.interrupted,
+        evidence=[SavedEvidence(subject=name, kind=INSTALLATION, text="no such table", line="no such table")],
+        suspects=[Suspect(name=name, version=str(version), why=INSTALLATION)],
+    )
 
 
 def _why_left(spec: PatchSpec, name: str, version: int) -> str:

@@ -98,6 +98,7 @@ def test_unpack_failure_is_reported_and_other_packages_are_configured(root: Root
     assert (code, names, notes.interrupted) == (100, ALL, None)
     assert notes.left == [left("app", "1", "2", "failed")]
     assert "trying to overwrite '/usr/share/app/file', which is also in package owner" in root.said
+    assert [(one.name, one.version, "trying to overwrite" in one.line) for one in notes.failed] == [("app", "2", True)]
     assert root.run("dpkg --audit").stdout == b""
 
 
@@ -113,6 +114,7 @@ def test_a_script_that_fails_leaves_half_configured_only_what_needs_it(root: Roo
     assert notes.interrupted is not None
     assert notes.interrupted.what == "app (half-configured), needs-app (unpacked)"
     assert "error exit status 7 (output: the database is full)" in root.said
+    assert [(one.name, one.line) for one in notes.failed] == [("app", "the database is full")]
 
 
 def test_space_check_uses_the_installed_size_from_the_index(root: Root) -> None:

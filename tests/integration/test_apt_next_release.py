@@ -111,6 +111,7 @@ def test_a_package_that_fails_ends_the_installation_with_its_cause_and_the_chang
     code, changed, notes = guest.run()
     assert (code, "base-files" in changed, notes.ended) == (100, True, "")
     assert "no such table" in guest.root.said
+    assert [(one.name, one.line) for one in notes.failed] == [("nanny-demo-new", "no such table")]
     assert notes.interrupted is not None
 
 

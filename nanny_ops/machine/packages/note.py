@@ -7,6 +7,8 @@ kind               further keys
 ``conffile``       path of a new configuration file saved beside one that an administrator changed
 ``lock``           pid, name of the process that held the package manager's lock when the script gave up
 ``interrupted``    what: remains of an interrupted transaction; repaired: true or false
+``failed``         name of a package that dpkg could not install; version, if it was not unpacked; one line of its
+                   output; decisive: true for the line that names the cause
 ``not_refreshed``  repository whose index could not be fetched
 ``reboot``         required: true, false or null; why: list of texts
 ``service``        name of a service that uses files that were replaced; why it was left; packages of those files
@@ -56,7 +58,19 @@ NAME, PATH, WORD = 255, 4096, 64
 
 Ended = Literal["", "partial", "blocked", "quarantined", "disk_full", "untested"]
 Record = dict[str, Any]
-_FOR_THE_JOB = ("ended", "ended_by_restarts", "rows", "profiles", "has_docker")
+_FOR_THE_JOB = ("ended", "ended_by_restarts", "rows", "profiles", "has_docker", "failed")
+#: Maximum number of failed packages, and of lines for each.
+MAX_FAILED, MAX_LINES = 5, 40
+
+
+@dataclass
+class FailedPackage:
+    """A package that dpkg could not install, with the end of its output and the decisive line of that."""
+
+    name: str
+    version: str
+    lines: list[str] = field(default_factory=list)
+    line: str = ""
 
 
 @dataclass
@@ -89,6 +103,7 @@ class Notes:
     #: Whether it is partial only because services were not running right after their restart.
     ended_by_restarts: bool = False
     has_docker: bool = False
+    failed: list[FailedPackage] = field(default_factory=list)
 
     def recovered(self) -> "Notes":
         """Return the notes as they are once the services that seemed not to start again have come back."""
@@ -158,6 +173,20 @@ def _lock(notes: Notes, record: Record) -> None:
 
 def _interrupted(notes: Notes, record: Record) -> None:
     notes.interrupted = Interrupted(what=_text(record, "what", PATH), repaired=record.get("repaired") is True)
+
+
+def _failed(notes: Notes, record: Record) -> None:
+    name, line = _text(record, "name", NAME), _text(record, "line", PATH)
+    package = next((one for one in notes.failed if one.name == name), None)
+    if package is None:
+        if not name or len(notes.failed) >= MAX_FAILED:
+            return
+        package = FailedPackage(name, _text(record, "version", NAME))
+        notes.failed.append(package)
+    if len(package.lines) < MAX_LINES:
+        package.lines.append(line)
+    if record.get("decisive") is True and not package.line:
+        package.line = line
 
 
 def _reboot(notes: Notes, record: Record) -> None:
@@ -241,6 +270,7 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "conffile": _appender("conffiles", "path", PATH),
     "lock": _lock,
     "interrupted": _interrupted,
+    "failed": _failed,
     "not_refreshed": _appender("not_refreshed", "repository", PATH),
     "reboot": _reboot,
     "service": _service,

@@ -24,7 +24,7 @@ from nanny_ops.machine.procedure import (
     rollback,
 )
 from nanny_ops.machine.procedure.applications import listing, update
-from nanny_ops.machine.procedure.health import readability, result
+from nanny_ops.machine.procedure.health import readability, result, stoppage
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure, ScriptResult
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -254,6 +254,7 @@ class Workflow:
         changed = not self.context.job.dry_run and self._is_reachable(run_result)
         comparison.conclude(self.context, run_result.done.stdout if run_result.done else b"", changed=changed)
         if run_result.done is not None and run_result.outcome not in UNREACHABLE:
+            stoppage.record(self.context, run_result.done.stdout)
             listing.record(self.context, run_result.done.stdout)
             readability.record(self.context)
 

@@ -13,7 +13,7 @@ from nanny_ops.diagnosis.profile import Item, Profile
 from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import probe, step_script
-from nanny_ops.machine.procedure.health import evidence, judgement, result
+from nanny_ops.machine.procedure.health import evidence, judgement, result, stoppage
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -85,8 +85,7 @@ class Trial:
         self._clone.remember(changed_packages=changed)
         self._context.journal.note(rehearsed=changed)
         if done.outcome in _BROKEN:
-            self._context.remember(evidence=[_output_of(done)])
-            raise self._broken(f"The installation failed, perhaps for lack of a network. {done.reason}")
+            raise self._not_installed(done)
         if done.outcome is Outcome.CANCELLED:
             raise StepFailed(done.outcome, "The order was cancelled.")
         # A hook of apt that needs the network makes a complete installation partial.
@@ -119,6 +118,14 @@ class Trial:
             raise admission.refusal("Whether its clone is healthy is unknown.", watch.reason if watch else "")
         self._context.journal.note(rehearsal="passed")
         return "The clone is as healthy as before."
+
+    def _not_installed(self, done: RunResult) -> StepFailed:
+        clone = self._clone
+        if seen := stoppage.examine(clone, done.done.stdout if done.done else b""):
+            self._context.remember(evidence=clone.journal.facts.evidence, suspects=clone.journal.facts.suspects)
+        else:
+            self._context.remember(evidence=[_output_of(done)])
+        return self._broken(f"The installation failed, perhaps for lack of a network. {seen or done.reason}")
 
     def _broken(self, reason: str) -> StepFailed:
         self._context.remember(rehearsal="broken", clone_failure=reason[:3000])

@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 
 from nanny_ops.machine.packages import note
+from nanny_ops.machine.procedure.health import stoppage
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.workflow import Workflow
@@ -44,8 +45,12 @@ class Upgrade(Workflow):
         if run_result.done is not None and run_result.done.exit_code == REPAIR_FAILED:
             return RunResult(Outcome.UNHEALTHY, NOT_REPAIRED)
         if run_result.outcome not in GOOD:
-            return None if _is_untouched(run_result) else RunResult(Outcome.UNHEALTHY, HALF_DONE)
+            return None if _is_untouched(run_result) else self._half_done(run_result)
         return reboot_and_compare(self.context)
+
+    def _half_done(self, run_result: RunResult) -> RunResult:
+        seen = stoppage.examine(self.context, run_result.done.stdout) if run_result.done else ""
+        return RunResult(Outcome.UNHEALTHY, f"{HALF_DONE} {seen}".rstrip())
 
     def _judge(self, run_result: RunResult) -> tuple[RunResult, RunResult | None]:
         """Judge the guest, and again after each repair; return the script's last result and the failure."""

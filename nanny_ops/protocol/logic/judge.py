@@ -10,7 +10,15 @@ from typing import Any, Protocol, Self
 
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
-from nanny_ops.protocol.patch_report import LATENT, PatchReport, ServiceChange, Suspect, restored
+from nanny_ops.protocol.patch_report import (
+    INSTALLATION,
+    LATENT,
+    SERVICE_LIST,
+    PatchReport,
+    ServiceChange,
+    Suspect,
+    restored,
+)
 from nanny_ops.protocol.text.clock import age_seconds, parse_reported
 from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason
 
@@ -137,13 +145,12 @@ def judge(facts: Facts) -> TargetVerdict:
     by_code = {reason.code: reason for reason in reasons}
     reasons = sorted(by_code.values(), key=lambda reason: LEVELS.index(reason.entry.level))
     level = reasons[0].entry.level if reasons else "success"
+    has_broken = undone or level == "degraded" or Outcome.REHEARSAL_FAILED in by_code
     return TargetVerdict(
         level=level,
         reasons=reasons,
         changed=_changed(patch, reasons),
-        breakage=_breakage(facts, patch)
-        if undone or level == "degraded" or Outcome.REHEARSAL_FAILED in by_code
-        else None,
+        breakage=_breakage(facts, patch) if has_broken or patch.report.failed_packages() else None,
         discarded_seconds=_discarded(facts, patch) if undone else None,
     )
 
@@ -367,6 +374,13 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
 def _what_broke(report: PatchReport) -> str:
     if report.rehearsal is not None and report.rehearsal.result == "broken":
         return f"On the clone: {report.rehearsal.reason}"
+    stopped_at = ", ".join(item.subject for item in report.evidence if item.kind == INSTALLATION)
+    sentences = [f"The installation stopped at {stopped_at}."] if stopped_at else []
+    sentences += [line for item in report.evidence if item.kind == SERVICE_LIST for line in item.lines()]
+    return " ".join(filter(None, [*sentences, _what_is_unwell(report)]))
+
+
+def _what_is_unwell(report: PatchReport) -> str:
     if lost := _losses(report):
         return _sentence(lost)
     if report.watch is not None and report.watch.result in {"broken", "degraded"}:

@@ -26,7 +26,7 @@ from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import INSTALLATION, PatchReport, restored
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
 
@@ -49,6 +49,8 @@ class FailureHistory:
     in_a_row: int = 0
     #: Whether that was only its clone.
     broke_clone: bool = False
+    #: Whether dpkg has left a suspect half installed on it, and no patch has passed since.
+    is_half_installed: bool = False
     #: The services, ports and pages that it lost then.
     lost: list[str] = field(default_factory=list)
     #: The units that failed then, or had a part in it.
@@ -105,17 +107,21 @@ def of_team(tx: Tx, team_id: str) -> dict[Place, FailureHistory]:
 
 def proven(tx: Tx, team_id: str, versions: Collection[Version], but: Place | None = None) -> set[Version]:
     """Return those of the versions that a target runs which needs no repair, ``but`` for one target."""
-    unwell = {but, *(place for place, item in of_team(tx, team_id).items() if item.damage)}
+    unwell = {but, *(place for place, item in of_team(tx, team_id).items() if item.damage or item.is_half_installed)}
     return {version for version, on in failure_history_store.installed_on(tx, team_id, versions).items() if on - unwell}
 
 
 def tried(tx: Tx, patch: StoredOrder) -> Sequence[PackageChange]:
-    """Return the changes of a patch, or those that have broken its clone."""
-    if patch.outcome != Outcome.REHEARSAL_FAILED:
-        return changes_of(tx, patch.id)
+    """Return the changes of a patch, or those that have broken its clone; also those that dpkg could not unpack."""
     (report,) = _reports(tx, patch, ())
-    entries = report.rehearsal.versions if report.rehearsal and not report.release_upgrade else []
-    return [PackageChange(name=name, version=version) for name, _, version in (one.partition("=") for one in entries)]
+    if patch.outcome != Outcome.REHEARSAL_FAILED:
+        changes = changes_of(tx, patch.id)
+    else:
+        entries = report.rehearsal.versions if report.rehearsal and not report.release_upgrade else []
+        changes = [PackageChange(name=name, version=new) for name, _, new in (one.partition("=") for one in entries)]
+    names = {change.name for change in changes}
+    refused = [one for one in report.failed_packages() if one.name not in names and not report.release_upgrade]
+    return [*changes, *(PackageChange(name=one.name, version=one.version) for one in refused)]
 
 
 def changes_of(tx: Tx, order_id: str) -> list[PackageChange]:
@@ -178,13 +184,15 @@ def _after(
     changes = tried(tx, patch) if applies else []
     is_down = verdict.level in DOWN
     if not (is_down or verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)):
+        if verdict.level not in PASSED and verdict.breakage and not patch_upgrade.is_upgrade(patch):
+            return _after_stop(tx, old, patch, changes)
         if verdict.level not in PASSED and not verdict.changed:
             return old
         installed = {(change.name, change.version) for change in changes}
         pending = _pending(tx, patch)
         released = [version for version in old.released if version[0] in pending]
         search = old.search.after_success(installed, pending)
-        return replace(old, in_a_row=0, damage=None, search=search, released=released)
+        return replace(old, in_a_row=0, damage=None, is_half_installed=False, search=search, released=released)
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + 1)
     new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
@@ -202,6 +210,21 @@ def _after(
             search = search.in_doubt_of(earlier)
     released = [version for version in old.released if version not in ranking.versions]
     return replace(new, lost=lost, units=_units(reports), search=search.after_failure(ranking), released=released)
+
+
+def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequence[PackageChange]) -> FailureHistory:
+    """Return the history after a patch in which dpkg has failed for some packages, while the services work on."""
+    ranking, (report,) = rank(tx, patch, changes), _reports(tx, patch, ())
+    if ranking.why != INSTALLATION:
+        return old
+    return replace(
+        old,
+        broken_at=patch.finished_at or patch.created_at,
+        broke_clone=False,
+        is_half_installed=report.interrupted is not None and not report.interrupted.repaired,
+        search=old.search.after_failure(ranking),
+        released=[version for version in old.released if version not in ranking.likeliest],
+    )
 
 
 def _units(reports: Sequence[PatchReport]) -> list[str]:

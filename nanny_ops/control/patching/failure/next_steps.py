@@ -13,6 +13,7 @@ from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.support.name_list import MAX_NAMED
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
@@ -50,7 +51,9 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
             why = "it was the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
             found.append(f"Suspect: {held_versions.describe(ranking.likeliest)} ({why}).")
     own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
-    if own.order_id == patch.id:
+    if own.order_id == patch.id and _has_only_stopped(patch, own):
+        found += _after_stop(own, is_scheduled=goes_on(tx, patch))
+    elif own.order_id == patch.id:
         others = len(set(ranking.versions) - set(own.search.held))
         found += [_of_schedule(own, others)] if goes_on(tx, patch) else _by_hand(patch, own, others)
     return found
@@ -59,7 +62,7 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
 def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
     """Return the patch without the suspects of a failed one; None if there is none, or a later patch has followed."""
     own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
-    if own.order_id != patch.id or not own.has_failed:
+    if own.order_id != patch.id or not own.has_failed or _has_only_stopped(patch, own):
         return None
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     return _remainder(patch, own, len(set(ranking.versions) - set(own.search.held)))
@@ -69,6 +72,21 @@ def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work that holds its suspects back by itself in later runs."""
     parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
     return parent is not None and parent.kind == "rollout" and parent.request_as(RolloutTerms).continues
+
+
+def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:
+    """Return whether dpkg has failed for a package, while the target works on with its other updates."""
+    return patch.outcome == Outcome.SCRIPT_FAILED and not own.damage
+
+
+def _after_stop(own: FailureHistory, *, is_scheduled: bool) -> list[str]:
+    steps = []
+    if own.is_half_installed:
+        steps.append("Next: remove the cause; a patch with '--repair' then finishes the installation.")
+    if is_scheduled and own.search.held:
+        where = " on the other targets" if own.is_half_installed else " until there is a newer version"
+        steps.append(f"Next: the next run holds back {held_versions.describe(own.search.held)}{where}.")
+    return steps
 
 
 def _of_schedule(own: FailureHistory, others: int) -> str:

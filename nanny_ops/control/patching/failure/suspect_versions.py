@@ -8,14 +8,14 @@ from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import Suspect
+from nanny_ops.protocol.patch_report import INSTALLATION, Suspect
 
 #: Failed patches after which a search ends; each may have cost a rollback.
 MAX_FAILURES = 4
 #: Why a version is suspected if the node names none: no other target runs it, or all run well elsewhere.
 UNTESTED, ELSEWHERE = "untested", "elsewhere"
 #: The reasons that tie a package to the failure itself, and not just to the service.
-_STRONG = frozenset({"named", "unit", "logged", "configuration"})
+_STRONG = frozenset({INSTALLATION, "named", "unit", "logged", "configuration"})
 
 
 @dataclass(frozen=True)
@@ -31,6 +31,8 @@ class Ranking:
     @property
     def is_guess(self) -> bool:
         """Return whether the reason is weak, or points at several sources, which have different versions."""
+        if self.why == INSTALLATION:  # each of them has failed
+            return False
         return self.why not in _STRONG or len({version for _, version in self.likeliest}) > 1
 
     @property

@@ -41,7 +41,7 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
     said = in_order(said, failing)
     found = [one.evidence for one in said]
     statuses = {name: unit.status() for name in failing if (unit := now.find(name))}
-    found += [_evidence(name, "status", status, "") for name, status in statuses.items() if status]
+    found += [saved(name, "status", status, "") for name, status in statuses.items() if status]
     context.remember(evidence=found[:MAX_EVIDENCE])
     leads = trail(said, failing, neighbours)
     named = container_suspects.find(baseline, now, leads.units)
@@ -51,6 +51,12 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
         others = suspects.find(context.target, baseline, leads._replace(clue=None) if is_inside else leads)
         named += [one for one in others if one.name not in {other.name for other in named}]
     context.remember(suspects=named)
+
+
+def of_services(context: JobContext, before: Look, now: Look, findings: Sequence[Finding]) -> list[Said]:
+    """Return what the services of these findings say themselves, in one call into the target."""
+    failing = [one.unit for one in findings]
+    return in_order([*_told(before, now, findings), *_logs(context, before, now, failing)], failing)
 
 
 def in_order(said: Sequence[Said], failing: Sequence[str]) -> list[Said]:
@@ -109,21 +115,21 @@ def _told(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said
     about = {one.unit for one in findings}
     for (name, _kind), problem in now.checks.items():
         if problem and name in about:
-            yield Said(name, _evidence(name, "config_test", problem, problem))
+            yield Said(name, saved(name, "config_test", problem, problem))
     for name in (name for name in about if name in now.containers and now.containers[name].error):
-        yield Said(name, _evidence(name, "status", now.containers[name].error, now.containers[name].error))
+        yield Said(name, saved(name, "status", now.containers[name].error, now.containers[name].error))
     for name in (name for name in about if name and (unit := now.find(name)) and unit.load == "masked"):
         if (earlier := before.find(name)) and earlier.load != "masked":
-            yield Said(name, _evidence(name, "status", _MASKED, _MASKED))
+            yield Said(name, saved(name, "status", _MASKED, _MASKED))
     if now.proof:
-        yield Said("docker.service", _evidence("docker.service", "config_test", now.proof, now.proof))
+        yield Said("docker.service", saved("docker.service", "config_test", now.proof, now.proof))
     for change in [one.change for one in findings if one.change.item.kind == "page"][:MAX_UNITS]:
         url = change.item.name
         old, new = before.texts.get(url, ""), now.texts.get(url, "")
         text = "\n".join(filter(None, (change.text, old and f"Before: {old}", new and f"Now: {new}")))
-        yield Said("", _evidence(url, "page", text, "" if new == old else new))
+        yield Said("", saved(url, "page", text, "" if new == old else new))
     for change in [one.change for one in findings if one.change.item.kind in ("answer", "check")][:MAX_UNITS]:
-        yield Said("", _evidence(change.item.name, "answer", change.text, _words(before, now, change.item)))
+        yield Said("", saved(change.item.name, "answer", change.text, _words(before, now, change.item)))
 
 
 def _words(before: Look, now: Look, item: Item) -> str:
@@ -152,10 +158,11 @@ def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) ->
         if mark and text.strip():
             has_ended = not now.has_systemd and name not in running
             line = decisive_line.since_change(earlier.splitlines(), text.splitlines(), has_ended=has_ended)
-            yield Said(name, _evidence(subject, "log", text, line))
+            yield Said(name, saved(subject, "log", text, line))
 
 
-def _evidence(subject: str, kind: str, text: str, line: str) -> SavedEvidence:
+def saved(subject: str, kind: str, text: str, line: str) -> SavedEvidence:
+    """Return evidence without secrets, and cut to its limits."""
     text = "\n".join(map(plain, masked_text(text).splitlines()))[-MAX_TEXT:]
     return SavedEvidence(
         subject=plain(subject)[:255], kind=kind, text=text, line=plain(masked_text(line)).strip()[:512]

@@ -225,11 +225,14 @@ class Look:
         return (fields[1:] for fields in split if fields[0] == kind and len(fields) == count + 1)
 
 
-def queries(before: Look | None, *, prove: bool = False, read_only: bool = False) -> list[Query]:
+def queries(
+    before: Look | None, *, prove: bool = False, read_only: bool = False, test_stopped: bool = False
+) -> list[Query]:
     """Return the queries of a look; the first one lists all units, later ones those that run or ran.
 
     With ``prove`` a container is started, if the target had Docker. With ``read_only`` no configuration is tested, no
-    database is asked, and none of the admin's checks runs.
+    database is asked, and none of the admin's checks runs. With ``test_stopped`` the services that ran
+    ``before`` are tested also if they run no longer.
     """
     names, room = [], MAX_NAMES
     for name, found in before.units.items() if before and before.has_systemd else ():
@@ -239,10 +242,11 @@ def queries(before: Look | None, *, prove: bool = False, read_only: bool = False
             names.append(name)
     containers = shell.query("containers", *(["--prove"] if prove else []), seconds=140, max_output=50_000)
     sockets = [path for path, answer in before.databases.items() if answer.serves] if before else ["--all"]
+    stopped = ["--also", *(name for name in names if name.endswith(".service"))] if test_stopped else []
     return [
         probe_checks.profile_query(),
         shell.query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
-        shell.query("next_start", *(["--no-tests"] if read_only else []), seconds=90, max_output=48_000),
+        shell.query("next_start", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=48_000),
         shell.query("signs", seconds=30, max_output=18_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
         shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),

@@ -2,10 +2,12 @@
 # Print whether the running services could start again, and whether those would start that wait for a socket, a timer
 # or cron; then which sites the web servers have, and the sizes of the logs.
 # It starts no service and no job. A configuration is tested only beside its running server, since a test creates
-# missing logs as root. With the argument --no-tests none is tested. Follows config_tests.sh.
-export LC_ALL=C
+# missing logs as root. With the argument --no-tests none is tested. --also is followed by services that ran a moment
+# ago, and are tested as if they still did. Follows config_tests.sh.
+export LC_ALL=C KEA_LOCKFILE_DIR=none
 cd / || exit
-option=${1:-}
+option=${1:-} also=''
+[ "$option" != --also ] || { shift; also=$*; }
 tell() { # unit, kind of check, problem
     [ -z "$3" ] || set -- "$1" "$2" "$(printf '%s' "$3" | tr '\t\n' '  ' | cut -c 1-600)"
     printf 'check\t%s\t%s\t%s\n' "$@"
@@ -18,10 +20,16 @@ tried() { # unit, command
     case $? in
         0) tell "$unit" config_test '' ;;
         124 | 143) ;;
-        *) tell "$unit" config_test "$*: ${said:-it failed}" ;;
+        *) # Few write their errors to stdout, where others print their whole configuration.
+            [ -n "$said" ] || said=$(timeout 10 "$@" 2>/dev/null </dev/null | tail -n 3)
+            [ "$1" != runuser ] || shift 4
+            tell "$unit" config_test "$*: ${said:-it failed}" ;;
     esac
 }
-tried_on_copy() { :; }
+# Kea's test writes nothing as its server's user, and without the lock file of its log.
+tried_on_copy() { # unit, command
+    case $1:$user in kea-*:[!-]*) unit=$1 && shift && tried "$unit" runuser -u "$user" -- "$@" ;; esac
+}
 # Only a program of root is given to ldd, which is not safe with the files of others.
 loads() { # unit, program
     problem='' first=''
@@ -52,7 +60,7 @@ if [ -d /run/systemd/system ]; then
     shown=$(timeout 20 systemctl show --state=running -p $wanted '*.service') || exit
     called=$(timeout 20 systemctl show --state=active -p Triggers '*.timer' '*.socket' '*.path') || exit
     called=$(printf '%s\n' "$called" | sed -n 's/^Triggers=\([A-Za-z0-9:_.@-]*[^@]\.service\)$/\1/p' | grep -v '^systemd-' | head -n 60)
-    [ -z "$called" ] || called=$(timeout 20 systemctl show -p $wanted -- $called) || exit
+    [ -z "$called$also" ] || called=$(timeout 20 systemctl show -p $wanted -- $called $also) || exit
     services=$(printf '%s\n\n%s\n\n' "$shown" "$called" | awk '
         function given(key) { return key in has && has[key] != "" ? has[key] : "-" }
         /^ExecStart=/ && !("program" in has) {
@@ -108,7 +116,7 @@ while read -r name state program script file folder user; do
         - | [0-9]*) ;;
         *) if id -u -- "$user" >/dev/null; then tell "$name" user ''; else tell "$name" user "its user $user is missing"; fi ;;
     esac
-    [ "$state" = running ] || continue
+    case "$state: $also " in running:* | loaded:*" $name "*) ;; *) continue ;; esac
     test_configuration "$name" "$program"
     case ${name%.service} in
         nginx) web="$web /etc/nginx/nginx.conf /etc/nginx/sites-enabled /etc/nginx/conf.d /etc/nginx/http.d" ;;

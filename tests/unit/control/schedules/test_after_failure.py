@@ -92,6 +92,22 @@ def test_a_version_that_broke_the_canary_reaches_no_other_guest(fleet: PackagedF
     assert sum(len(guest.rollbacks) for guest in fleet.guests.values()) == 1
 
 
+@pytest.mark.parametrize("is_unpacked", [False, True])
+def test_a_version_at_which_dpkg_stopped_is_named_and_reaches_no_other_guest(
+    fleet: PackagedFleet, is_unpacked: bool
+) -> None:
+    fleet.publish("libssl", "shop")
+    for guest in fleet.guests.values():
+        guest.stops_at["libssl", 3] = is_unpacked
+    fleet.schedule()
+    text = fleet.night()
+    assert 'The installation stopped at libssl. libssl said: "no such table" Suspect: libssl 3 (certain' in text, text
+    assert "Next: the next run holds back libssl 3" in text
+    assert ("'--repair' then finishes" in text) == is_unpacked
+    assert "stopped at" not in fleet.night()
+    assert fleet.pending() == {name: ["libssl"] for name in fleet.guests if name != "shop" or not is_unpacked}
+
+
 def test_a_version_that_runs_well_elsewhere_is_held_back_only_where_it_broke(fleet: PackagedFleet) -> None:
     fleet.publish("libssl", breaks=("db",))
     fleet.schedule()
