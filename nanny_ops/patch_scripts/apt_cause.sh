@@ -49,6 +49,7 @@ read_failures() { # causes or packages, files with output
         row = part[1] "\t" part[2] "\t"
         at = is_script ? decisive() : 0
         for (i = said; is_script && !at && i > 0; i--) if (!is_frame(speech[i])) at = i
+        if (at) sub(/^[^ ]+\[[0-9]+\]: /, "", speech[at]) # the process, as a journal names it
         for (i = 1; is_script && i <= said; i++) if (i == at || i > said - 30) print row (i == at ? "true" : "false") "\t" speech[i]
         print row (at ? "false" : "true") "\t" more
     }

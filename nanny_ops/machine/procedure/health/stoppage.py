@@ -74,6 +74,8 @@ def _look_once(context: JobContext) -> tuple[list[str], list[SavedEvidence]]:
     failing = {name: one for name, one in findings.items() if one.change.how != "gone"}
     said = evidence.of_services(context, before, now, list(failing.values())[:MAX_UNITS])
     sentences = [_sentence(finding, said) for finding in failing.values()]
+    if sentences[2:]:  # a summary has no room for all of their lines
+        sentences.insert(0, f"{len(failing)} services fail: {', '.join(failing)}.")
     if stopped := [name for name in findings if name not in failing]:
         sentences.append(f"Stopped, perhaps only until dpkg is finished: {listed(stopped, ', ')}.")
     return sentences or ["No service has failed so far."], [one.evidence for one in said]

@@ -170,6 +170,21 @@ def test_an_upgrade_that_stops_halfway_is_rolled_back_though_its_services_run(
     assert (report.system, report.installed, report.release_upgrade.to_do, play.target.removals) == (None, None, [], 1)
 
 
+def test_an_upgrade_in_which_dpkg_stops_is_looked_at_before_its_rollback(play: UpgradePlay) -> None:
+    failed = b'nanny-note {"kind": "failed", "name": "app", "decisive": true, "line": "Fatal: no such setting"}\n'
+    install = play.installs(RunResult(Outcome.SCRIPT_FAILED, "It ended.", ended(100, failed + LIST)))
+    serving = play.target.serving
+
+    def follow_the_disk() -> None:
+        play.target.serving = serving.replace("running", "failed") if play.node.disk["app"] == "2" else serving
+
+    play.script, play.target.before = install, follow_the_disk
+    verdict, report = go(play)
+    assert (verdict.outcome, [suspect.name for suspect in report.suspects]) == (Outcome.ROLLED_BACK, ["app"])
+    assert "The installation stopped at app. app.service has failed." in verdict.reason
+    assert report.evidence[0].line == "Fatal: no such setting"
+
+
 def test_an_installation_that_meets_a_lock_is_neither_rebooted_nor_rolled_back(play: UpgradePlay) -> None:
     play.script = lambda: RunResult(
         Outcome.BLOCKED, "Locked.", ended(5, b'nanny-note {"kind":"ended","how":"blocked"}')
