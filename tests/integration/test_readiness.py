@@ -160,6 +160,15 @@ def test_new_servers_and_web_applications_with_a_database_are_named(guest: Root)
     assert "maintenance/run.php update" in checks["web-application"].remedy
 
 
+def test_a_download_whose_size_apt_does_not_tell_is_not_an_empty_one(guest: Root) -> None:
+    failing = 'case "$*" in *--print-uris*dist-upgrade) exit 100 ;; esac\nexec /usr/bin/apt-get "$@"\n'
+    guest.write("/usr/sbin/apt-get", f"#!/bin/sh\n{failing}")
+    (guest.path / "usr/sbin/apt-get").chmod(0o755)
+    _, texts = check(guest)
+    assert texts["disk-space"][0].startswith("unknown: apt did not tell the size")
+    assert "were not looked for" in texts["new-servers"][0]
+
+
 def test_the_facts_of_an_untidy_guest_are_read(guest: Root) -> None:
     publish(guest, "debian", "sid", {}, origin="Debian")
     files = {

@@ -50,7 +50,7 @@ if has debconf-show && [ -e /boot/grub/i386-pc/core.img ]; then
 fi
 awk '$1 !~ /^#/ && $4 ~ /(^|,)(plain|swap|tmp)(,|=|$)/ && $3 !~ /random$/ && ($4 !~ /cipher=/ || $4 !~ /hash=/) { print $1 }' /etc/crypttab | tagged plain_crypt
 grep -r -l -s -i -E '^(olc)?TLSCipherSuite' /etc/ldap/slapd.conf /etc/ldap/slapd.d | tagged slapd_ciphers
-# Debian 13 keeps the names of zone.tab, and those of UTC.
+# Debian 13 keeps the names of zone.tab and of UTC, and only a few others.
 timeout 20 grep -r -s -I -i -o -E "^[^#;]*(time[-_]?zone|\<TZ|_TZ)[\"' ]*[=: ][\"' ]*[A-Z][A-Za-z0-9_/+-]+" /etc /var/spool/cron \
     /var/lib/postgresql/*/*/postgresql.auto.conf | head -n 200 | while IFS= read -r line; do
     zone=${line##*[!A-Za-z0-9_/+-]}

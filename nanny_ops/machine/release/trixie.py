@@ -14,6 +14,13 @@ MOVE = Move("bookworm", "trixie", "12", "13")
 #: MiB of a separate /boot: its size, and its free space.
 BOOT_SIZE, BOOT_FREE = 768, 300
 _FORWARDING = re.compile(r".*[./](?:ip_forward|forwarding)=1")
+#: The names that Debian 13's tzdata has though zone.tab lacks them.
+_KEPT_ZONE = re.compile(
+    r"(?:Africa/Timbuktu|Atlantic/Jan_Mayen|Asia/(?:Chongqing|Harbin|Istanbul|Kashgar|Tel_Aviv)"
+    r"|America/(?:Atka|Coral_Harbour|Ensenada|Montreal|Nipigon|Pangnirtung|Porto_Acre|Rainy_River|Santa_Isabel"
+    r"|Shiprock|Thunder_Bay|Virgin|Yellowknife)|Australia/(?:Canberra|Currie|Yancowinna)"
+    r"|Europe/(?:Belfast|Nicosia|Tiraspol)|Pacific/(?:Johnston|Samoa|Yap)) "
+)
 _PHP_SERVERS = ("php8.2-fpm", "libapache2-mod-php8.2")
 #: Packages whose presence alone decides.
 _BY_PACKAGE = {
@@ -128,8 +135,9 @@ def _data(facts: Facts) -> Iterator[Check]:
 
 
 def _settings(facts: Facts, installs: Collection[str]) -> Iterator[Check]:
-    if facts.has("old_zone") and "tzdata-legacy" not in (*installs, *facts.states):
-        text = f"Debian 13 has old names of time zones only in tzdata-legacy: {listed(facts.all('old_zone'))}."
+    zones = [place for place in facts.all("old_zone") if not _KEPT_ZONE.match(place)]
+    if zones and "tzdata-legacy" not in (*installs, *facts.states):
+        text = f"Debian 13 has old names of time zones only in tzdata-legacy: {listed(zones)}."
         remedy = "Write today's name there, such as America/New_York for US/Eastern; 'tzselect' finds it."
         yield found("time-zone", "attention", text, remedy)
     if facts.has("slapd_ciphers"):

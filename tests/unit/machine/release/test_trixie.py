@@ -51,6 +51,7 @@ def boot(size: int, free: int) -> Rows:
             ["modules attention"] * 2,
         ),
         ({"old_zone": ["US/Eastern in /etc/crontab"]}, ["time-zone attention"]),
+        ({"old_zone": ["America/Montreal in /etc/crontab"]}, []),
         (GRUB | {"grub_missing": ["/dev/vda"]}, ["grub-disk blocker"]),
         (GRUB | {"grub_no_disk": [""]}, ["grub-disk blocker"]),
         (GRUB | {"grub_no_disk": [""], "grub_unread": [""]}, ["grub-disk unknown"]),
