@@ -22,8 +22,9 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store import lease_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import guest_disks, status_update
+from nanny_ops.control.patching import guest_disks, repair_wait, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
@@ -69,7 +70,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
                 field="snapshot",
             )
         _require_usable(snapshot.to_responses(tx, [row], now)[0])
-        _require_free(tx, guest)
+        _require_free(tx, guest, now)
         if selection_store.reporting(tx, [agent.team_id]).get((guest.scope, guest.node), agent.id) != agent.id:
             raise Conflict(f"Guest {guest.vmid} is on {guest.node}; send the order to the agent of that node.")
         _require_allowed(tx, agent, guest.vmid, now)
@@ -144,11 +145,15 @@ def _require_usable(row: SnapshotRow) -> None:
         raise Conflict(f"The patch {row.operation_id} has not ended; wait for it, or cancel it.")
 
 
-def _require_free(tx: Tx, guest: Guest) -> None:
+def _require_free(tx: Tx, guest: Guest, now: datetime) -> None:
     """Raise Conflict for the control plane's own guest, and for one whose snapshots another order is about."""
     if any(own.id == guest.id for own in own_machine.guests(tx, guest.team_id, [guest.scope])):
         raise Conflict(f"The control plane runs in guest {guest.vmid}, and would lose this order with it. {BY_HAND}")
-    for other in prune_store.open_on(tx, guest.scope, f"{guest.kind}:{guest.vmid}"):
+    target = f"{guest.kind}:{guest.vmid}"
+    if (holder := lease_store.on_target(tx, guest.scope, target, now)) and repair_wait.of(holder):
+        command = f"nanny-ops release-upgrade rollback {guest.vmid}"
+        raise Conflict(f"The upgrade of guest {guest.vmid} waits for a repair; '{command}' rolls that back.")
+    for other in prune_store.open_on(tx, guest.scope, target):
         raise Conflict(f"The order {other.id} about the snapshots of guest {guest.vmid} is {other.status}.")
 
 

@@ -106,6 +106,19 @@ def test_a_rollout_leaves_the_guest_out_instead_of_waiting_for_it(
     assert change(fleet, obstacle) == Obstacle("permanent", "The release upgrade of web1 waits for a repair.")
 
 
+def test_an_older_snapshot_is_not_taken_for_that_of_the_upgrade(fleet: TestClient, now: datetime) -> None:
+    finish(fleet, place(fleet), now)
+    report_wait(fleet, place(fleet, **FOUR_HOURS), now)
+    answer = fleet.post("/api/orders", json={"kind": "rollback", "snapshot": "nanny-1", **WEB1})
+    assert (answer.status_code, "release-upgrade rollback 100" in answer.text) == (409, True), answer.text
+
+
+def test_patch_show_does_not_advise_itself(fleet: TestClient, now: datetime) -> None:
+    finish(fleet, order_id := place(fleet), now)
+    fields = shown(fleet, order_id, now)
+    assert ("postgresql" in fields["verdict"], fields["what to do"]) == (True, "")
+
+
 @pytest.mark.parametrize(
     "fields", [{"rollback": "never"}, {"overrides": ["no-snapshot"]}, {"wait_for_repair_seconds": 49 * 3600}]
 )
