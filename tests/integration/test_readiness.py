@@ -169,6 +169,41 @@ def test_a_download_whose_size_apt_does_not_tell_is_not_an_empty_one(guest: Root
     assert "were not looked for" in texts["new-servers"][0]
 
 
+def test_a_trial_unpacks_nothing_through_a_link_into_the_guest(guest: Root) -> None:
+    """Of two packages of one source, the first has a link to /etc, and the second a file below that link."""
+    build = """set -e
+    pack() { # name, version
+        mkdir -p /root/$1/DEBIAN
+        printf 'Package: %s\\nVersion: %s\\nSource: web\\nArchitecture: all\\nMaintainer: M\\nDescription: D\\n' "$@" \\
+            >/root/$1/DEBIAN/control
+        dpkg-deb --build /root/$1 /srv/web/$1_$2.deb
+    }
+    mkdir -p /srv/web /root/a/usr/sbin /etc/systemd/system/multi-user.target.wants
+    touch /etc/systemd/system/multi-user.target.wants/nginx.service
+    cp /bin/true /root/a/usr/sbin/nginx
+    pack a 1; pack b 1; dpkg -i /srv/web/*.deb; rm /srv/web/*.deb
+    ln -s /etc /root/a/usr/sbin/link; mkdir -p /root/b/usr/sbin/link; touch /root/b/usr/sbin/link/strayed
+    pack a 2; pack b 2; cd /srv/web
+    for file in *.deb; do
+        dpkg-deb -f $file
+        printf 'Filename: %s\\nSize: %s\\nSHA256: %.64s\\n\\n' $file $(wc -c <$file) "$(sha256sum $file)"
+    done >Packages
+    """
+    assert guest.run(build).exit_code == 0
+    guest.write(f"{SOURCES}/web.list", "deb [trusted=yes] copy:/srv/web ./\n")
+    # Like a container, it has a root of its own, and /proc.
+    enter = 'cd "$0" && mount -t proc proc proc && pivot_root . mnt && umount -l /mnt && exec "$@"'
+
+    def inside(argv: list[str], **options: Any) -> Any:
+        words = argv[argv.index("--") + 1 :]
+        return run(["unshare", "--net", "--mount", "sh", "-c", enter, str(guest.path), *words], **options)
+
+    before = guest.digest()
+    checked = readiness.check(Lxc(101, {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, inside), None)
+    assert [(one.service, one.result, one.detail) for one in checked.readiness.trials] == [("nginx", "passed", "")]
+    assert guest.digest() == before
+
+
 def test_the_facts_of_an_untidy_guest_are_read(guest: Root) -> None:
     publish(guest, "debian", "sid", {}, origin="Debian")
     files = {

@@ -17,6 +17,7 @@ from nanny_ops.machine.release.simulation import PRIVATE_APT, Simulation
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.readiness import MAX_CHECKS, MAX_TEXT, Check, ServiceTrial
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: Time limit in seconds, and what is left to the rest of the check.
 SECONDS, RESERVE = 900, 120
@@ -106,7 +107,8 @@ def _runs(rows: Rows, release: str) -> Iterator[_Run]:
 
 def _quoted(test: _Run, said_before: Sequence[str] = ()) -> str:
     """Return the lines in which a program complains, or else its last; warnings that it had before are left out."""
-    lines = [line.strip() for line in test.lines if line not in said_before]
+    # A program may quote a line of its configuration, with a password in it.
+    lines = [masked_text(line.strip()) for line in test.lines if line not in said_before]
     complaints = [line for line in lines if _COMPLAINT.search(line)]
     if len(lines) > 3:
         lines = complaints[:3] or lines[-3:]

@@ -69,6 +69,8 @@ apt download $(awk '{ print $1 "=" $2 }' "$work/wanted") >"$work/download" ||
 for folder in bin sbin lib lib64; do
     mkdir -p "$work/new/usr/$folder" && ln -s "usr/$folder" "$work/new/$folder"
 done
+inside=$(readlink -f "$work/new")
+: >"$work/links"
 for file in *.deb; do
     name=${file%%_*}
     { dpkg-deb --fsys-tarfile "$file" || : >"$work/damaged"; } |
@@ -76,5 +78,14 @@ for file in *.deb; do
             --exclude ./usr/share/doc --exclude ./usr/share/man --exclude ./usr/share/locale >"$work/control/$name.list" &&
         [ ! -e "$work/damaged" ] && dpkg-deb --control "$file" "$work/control/$name" || give_up "$name could not be unpacked."
     rm "$file"
+    # A link to a folder of the guest waits until the end, or tar would write a later package's files through it.
+    while IFS= read -r path; do
+        [ -L "$work/new/$path" ] && [ -d "$work/new/$path" ] || continue
+        case $(readlink -f "$work/new/$path")/ in "$inside"/*) continue ;; esac
+        printf '%s\n' "$(readlink "$work/new/$path")" "$path" >>"$work/links" && rm "$work/new/$path" || exit
+    done <"$work/control/$name.list" || give_up "$name could not be unpacked."
 done
+while IFS= read -r to && IFS= read -r path; do
+    [ -e "$work/new/$path" ] || ln -s "$to" "$work/new/$path"
+done <"$work/links"
 $apart sh -c "$copy" sh "$work" "$tests" $testable

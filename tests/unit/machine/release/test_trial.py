@@ -64,6 +64,15 @@ def test_a_new_program_that_could_not_run_has_neither_passed_nor_failed(ending: 
     assert trial.judge("nginx", rows).result == "not_checked"
 
 
+def test_a_password_that_a_program_quotes_is_masked() -> None:
+    rows = {
+        "old": ["dovecot\tdoveconf\t0"],
+        "new": ["dovecot\tdoveconf\t89\tFatal: line 3: connect = password=hunter22"],
+    }
+    detail = trial.judge("dovecot", rows).detail
+    assert ("line 3" in detail, "hunter22" in detail) == (True, False)
+
+
 def test_dovecot_has_one_check_whose_level_follows_from_its_trial() -> None:
     def checks(*trials: ServiceTrial) -> list[tuple[str, str, bool]]:
         own = trixie.checks(Facts({"package": ["ii \tdovecot-core"]}), (), (), boots=False, trials=trials)
