@@ -10,9 +10,9 @@
 # Print the paths under which the loader knows the libraries of the packages that a simulation removes.
 # shellcheck disable=SC2046 # names hold no blanks
 removed_libraries() { # simulation
-    set -- $(simulated "$1" | awk -F '\t' -v native="$native" '$3 == "" && $1 !~ /:/ { print $1 ":" native }')
+    set -- $(simulated "$1" | awk -F '\t' -v native="$native" '$3 == "" && $1 !~ /:/ { print $1 ":" native, $1 ":all" }')
     [ $# -gt 0 ] || return 0
-    dpkg-query -L "$@" >"$work/files" 2>/dev/null # it fails for a package of no architecture, which has no library
+    dpkg-query -L "$@" >"$work/files" 2>/dev/null # it fails for one of the two names
     ldconfig -p | awk 'function merged(path) { sub(/^\/usr/, "", path); return path }
         FILENAME == ARGV[1] { owned[merged($0)] = 1; next }
         $1 != "" && $(NF - 1) == "=>" && merged($NF) in owned { print $NF }' "$work/files" -

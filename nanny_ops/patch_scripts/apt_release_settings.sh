@@ -19,7 +19,7 @@ fetch_defaults() {
 install_defaults() {
     [ -e "$place/defaults" ] || return 0
     install_step "Installing Debian's defaults for the kernel" --no-remove install "$defaults"
-    note warning text "$defaults was installed, as Debian's release notes ask: it has the kernel's default settings."
+    note warning text "$defaults was installed, as Debian's release notes ask. Ordinary users need its settings for ping."
 }
 
 # Print the last group of the widest range that begins with 0. The kernel refuses a range whose ends are not mapped into

@@ -1,7 +1,7 @@
 """The script of a release upgrade with the real apt, and a next release of a few synthetic packages."""
 
 import shutil
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 
@@ -12,6 +12,7 @@ from nanny_ops.machine.release.download import PLACE, REFUSES
 from nanny_ops.machine.release.upgrade import REPAIR_FAILED
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol.release_upgrade import REPAIRS
+from tests.integration.apt_vendor import install
 from tests.integration.debian_root import Root
 
 pytestmark = pytest.mark.lxc
@@ -84,6 +85,33 @@ def test_the_download_changes_only_its_folder_and_is_all_that_the_installation_n
     assert "config-files" in root.version("nanny-demo-conf")
     assert notes.system is not None
     assert (notes.system.version, root.read(SOURCES)) == ("13", NEW_SOURCES)
+
+
+def test_a_script_can_load_a_library_that_is_removed_already(guest: Guest) -> None:
+    """The library is a small one of glibc under another name; the loader complains of one that it cannot preload."""
+    root, name = guest.root, "libNannyDemoLib.so.1"
+    (real,) = root.path.glob("usr/lib/*/libBrokenLocale.so.1")
+    path = real.with_name(name)
+    postrm = f"#!/bin/sh\nLD_PRELOAD={name} ls /usr/lib/*/{name} /usr/lib/{name} >/root/seen 2>&1\nexit 0\n"
+    old = Deb("libdemo1", "1", {str(path.relative_to(root.path)): ""}, scripts={"postrm": postrm})
+    install(root, old)
+    path.write_bytes(real.read_bytes().replace(b"libBrokenLocale", b"libNannyDemoLib"))
+    root.run("ldconfig")
+    guest.offer(replace(WEB, version="2.1-1", conflicts="libdemo1"))
+    guest.download()
+    assert guest.run()[0] == 0, root.said
+    gone, *rest = root.read("/root/seen").splitlines()
+    assert ("No such file" in gone, rest) == (True, [f"/usr/lib/{name}"])
+    assert not (root.path / "usr/lib" / name).exists()
+
+
+@pytest.mark.parametrize("held", ["", "linux-*"])
+def test_debian_s_defaults_for_the_kernel_are_installed_unless_they_are_held_back(guest: Guest, held: str) -> None:
+    guest.offer(Deb("linux-sysctl-defaults", "4.12"))
+    assert guest.run("--download-only", f"--exclude=other,{held or 'more'}")[0] == 0, guest.root.said
+    code, changed, notes = guest.run("--no-refresh")
+    is_told = any("linux-sysctl-defaults was installed" in text for text in notes.notes)
+    assert (code, "linux-sysctl-defaults" in changed, is_told) == (0, not held, not held)
 
 
 @pytest.mark.parametrize("held", ["nanny-demo-w*", "nanny-demo-conf"], ids=["upgraded", "removed"])

@@ -111,6 +111,7 @@ def _changes(order: PatchOperation) -> Iterator[str]:
         yield from _package_lines(packages)
     elif packages:
         yield f"{counted(len(packages), 'package was', 'packages were')} changed."
+        yield from report.notes  # what else was done to the guest
     if report.rehearsal is not None and report.rehearsal.result == "passed":
         yield report.rehearsal.summary()
     named = {
