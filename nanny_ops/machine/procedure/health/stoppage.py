@@ -24,6 +24,7 @@ from nanny_ops.machine.procedure.health.services import Services
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import packages_or_none
 from nanny_ops.protocol.patch_report import INSTALLATION, MAX_EVIDENCE, SERVICE_LIST, SavedEvidence, Suspect
+from nanny_ops.protocol.text.plural import counted
 
 #: Failing services whose logs are read, and characters of a service's line in the list of all.
 MAX_UNITS, MAX_LINE = 8, 220
@@ -75,7 +76,7 @@ def _look_once(context: JobContext) -> tuple[list[str], list[SavedEvidence]]:
     said = evidence.of_services(context, before, now, list(failing.values())[:MAX_UNITS])
     sentences = [_sentence(finding, said) for finding in failing.values()]
     if sentences[2:]:  # a summary has no room for all of their lines
-        sentences.insert(0, f"{len(failing)} services fail: {', '.join(failing)}.")
+        sentences.insert(0, f"{counted(len(failing), 'service fails', 'services fail')}: {', '.join(failing)}.")
     if stopped := [name for name in findings if name not in failing]:
         sentences.append(f"Stopped, perhaps only until dpkg is finished: {listed(stopped, ', ')}.")
     return sentences or ["No service has failed so far."], [one.evidence for one in said]
