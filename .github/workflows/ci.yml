@@ -81,6 +81,11 @@ jobs:
     steps:
       - *git
       - *checkout
+      # The lab gets a current Compose with it.
+      - if: matrix.name == 'applications'
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          init-shell: none
       - run: ./run test shard ${{ matrix.name }}
 
   full:

@@ -190,7 +190,7 @@ SHARDS = (
     ),
     Shard(
         "applications",
-        covers=(*_PATCH, *_control("applications"), *_source("lab/guests")),
+        covers=(*_PATCH, *_control("applications"), *_source("lab/guests"), "benchmarks/_verdicts/projects*"),
         files=("tests/integration/applications/",),
         images=("docker", "compose"),
         processes=2,
