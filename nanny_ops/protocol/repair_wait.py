@@ -36,6 +36,7 @@ class RepairWait:
             f"Then 'nanny-ops release-upgrade continue {guest}' finishes the installation, reboots and checks it.",
             f"'nanny-ops release-upgrade rollback {guest}' goes back now; else the node does so at {self.until}.",
             "A rollback loses all that the guest has written since its snapshot, also during this wait.",
+            "Make no snapshot of it meanwhile: on ZFS that prevents the rollback.",
         ]
 
 

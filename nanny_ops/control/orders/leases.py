@@ -167,7 +167,7 @@ def _begin(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> AckAnswer:
     # send no claim may not observe the order's time limit. An order whose result such an agent does not report gets
     # no extra time.
     unreported = not (claim or find(order.kind).reports_without_claim)
-    longest = timedelta(seconds=order.spec.timeout_seconds)
+    longest = timedelta(seconds=find(order.kind).longest_seconds(order))
     over = now + longest + (timedelta(0) if unreported else REPORT_GRACE)
     until = over if claim or unreported else max(order.expires_at, over)
     moved = lifecycle.move(

@@ -210,6 +210,10 @@ class OrderKind(Generic[Request, Result, Response]):
         del tx, now, amends
         return order, ""
 
+    def longest_seconds(self, order: StoredOrder) -> int:
+        """Return how long an order may run once it has begun."""
+        return order.spec.timeout_seconds
+
     def on_renewal(self, tx: Tx, order: StoredOrder, renewal: Renew, now: datetime) -> StoredOrder:
         """Return a running order with what its agent has reported beside its remark. Raises ValidationFailed."""
         del tx, renewal, now

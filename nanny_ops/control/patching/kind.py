@@ -51,7 +51,7 @@ from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.patch_scripts.shipped import identifier
-from nanny_ops.protocol import patch_report
+from nanny_ops.protocol import patch_report, rehearsal
 from nanny_ops.protocol.agents.feature import INVENTORY, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
@@ -201,6 +201,13 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if agent is not None and (refusal := patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))):
             return order, refusal
         return hold.begin(tx, order, now, amends=amends)
+
+    def longest_seconds(self, order: StoredOrder) -> int:
+        """Add the download and the rehearsal of an upgrade, which have time limits of their own."""
+        seconds = super().longest_seconds(order)
+        if not patch_upgrade.is_upgrade(order):
+            return seconds
+        return 2 * seconds + (rehearsal.seconds(seconds) if order.request_as(PatchSpec).rehearse else 0)
 
     def on_renewal(self, tx: Tx, order: StoredOrder, renewal: Renew, now: datetime) -> StoredOrder:
         """Store whether an upgrade waits for a repair. Raises ValidationFailed."""

@@ -58,6 +58,12 @@ def decide(tx: Tx, person: Person, order_id: str, action: Action, now: datetime)
         raise Conflict(f"The order is {order.status}, and does not wait for a repair.", status=order.status)
     if now >= parse_stamp(wait.until):
         raise Conflict(f"Its wait has ended at {wait.until}, so its node rolls the guest back.", status=order.status)
+    if order.silent_at is not None:
+        raise Conflict(
+            "Its agent does not respond, so the decision would not arrive. Start the agent and try again; "
+            f"otherwise the node rolls the guest back at {wait.until}.",
+            status=order.status,
+        )
     audit.note(tx, f"patch.{action}", order.id, now, order.team_id, agent=order.agent_id, target=order.target)
     decision = RepairDecision(number=wait.number, action=action)
     return _store(tx, order, repair_wait=None, repair_decision=asdict(decision))

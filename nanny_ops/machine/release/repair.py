@@ -5,13 +5,16 @@ the job's lock keeps other jobs off the guest.
 """
 
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import timedelta
 
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.launch import repair_decision
 from nanny_ops.machine.procedure import hook, rollback, step_script
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.release import network, reboot
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import RunState
@@ -69,6 +72,7 @@ def wait(context: JobContext) -> RunResult | None:
     else:
         return None
     context.remember(repair_wait=None, rollback_cause=failure)
+    _await_idle(context)
     return RunResult(failure.outcome, failure.reason)
 
 
@@ -122,6 +126,13 @@ def _await_decision(context: JobContext, open_wait: RepairWait) -> str:
     if decision.action == "rollback":
         raise StepFailed(Outcome.UNHEALTHY, "A user chose the rollback.")
     return "A user has continued the upgrade."
+
+
+def _await_idle(context: JobContext) -> None:
+    """Wait for a backup: the end of a long wait may fall into one, and a rollback waits only minutes for a lock."""
+    if context.pve is not None:
+        with suppress(ProxmoxError, StepFailed):  # the rollback says what stands in its way
+            power.await_idle(context.pve.api, context.pve.find(), rollback.SECONDS, pace=context.pace)
 
 
 def _forget_verdict(context: JobContext, number: int) -> None:

@@ -9,7 +9,8 @@ from fastapi.testclient import TestClient
 from nanny_ops.cli.operator.patching import patch_view
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.notifications import event_text, rule
-from nanny_ops.control.orders import capacity, leases
+from nanny_ops.control.orders import capacity as order_capacity
+from nanny_ops.control.orders import leases
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.rollouts.availability import Availability, Obstacle
@@ -83,13 +84,29 @@ def test_it_outlasts_its_time_limit_and_takes_no_decision_after_its_end(
     assert "its node rolls the guest back" in fleet.post(f"/api/patches/{waiting}/continue").text
 
 
+def test_no_decision_is_taken_that_a_silent_agent_would_not_hear(
+    fleet: TestClient, waiting: str, now: datetime
+) -> None:
+    change(fleet, lambda tx: leases.mark_expired(tx, now + timedelta(minutes=5)))
+    assert "does not respond" in fleet.post(f"/api/patches/{waiting}/continue").text
+    report_wait(fleet, waiting, now)
+    assert fleet.post(f"/api/patches/{waiting}/continue").status_code == 200
+
+
+def test_an_upgrade_has_the_time_for_its_download_and_its_installation(fleet: TestClient, now: datetime) -> None:
+    report_wait(fleet, order_id := place(fleet, **FOUR_HOURS), now, None)
+    assert change(fleet, lambda tx: leases.sweep(tx, now + timedelta(hours=8))) == []
+    assert [order.id for order in change(fleet, lambda tx: leases.sweep(tx, now + timedelta(hours=10)))] == [order_id]
+
+
 def test_it_holds_its_guest_but_no_slot_of_its_node(fleet: TestClient, waiting: str, now: datetime) -> None:
     same = fleet.post("/api/patches", json=WEB1 | {"mode": "apply"}).json()["id"]
     host = fleet.post("/api/patches", json={"agent_id": "a1", "mode": "apply"}).json()["id"]
     assert fleet.post(f"/api/operations/{same}/ack", json={"state": "running", "claim": "d"}).status_code == 423
 
     def must_wait(tx: Any) -> bool:
-        return capacity.wait(tx, order_store.find(tx, host), capacity.Bounds(node=1), now, EPOCH) is not None
+        bounds = order_capacity.Bounds(node=1)
+        return order_capacity.wait(tx, order_store.find(tx, host), bounds, now, EPOCH) is not None
 
     assert not change(fleet, must_wait)
     fleet.post(f"/api/patches/{waiting}/continue")

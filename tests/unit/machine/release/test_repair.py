@@ -105,6 +105,16 @@ def test_it_is_rolled_back_on_request_or_when_its_time_is_over(
     assert (play.time.now - began >= WAIT, Journal(play.job_dir).facts.repair_wait) == (action is None, None)
 
 
+def test_the_rollback_after_a_wait_outlasts_a_backup(play: WaitingPlay) -> None:
+    backup_ends = play.time.now + WAIT + 1200
+
+    def lock_for_backup(_method: str, _path: str) -> None:
+        play.node.lock = "backup" if play.waits and play.time.now < backup_ends else ""
+
+    play.node.before = lock_for_backup
+    assert (go(play)[0].outcome, play.time.now >= backup_ends) == (Outcome.ROLLED_BACK, True)
+
+
 def test_a_new_supervisor_keeps_the_time_of_the_first(play: WaitingPlay, monkeypatch: pytest.MonkeyPatch) -> None:
     def kill(_wait: RepairWait) -> None:
         patch.setattr(Journal, "_write", lambda *_line: None)
