@@ -8,7 +8,7 @@ from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpdate, OutsideData, Project, Service
 from nanny_ops.protocol.installed import InstalledReport
-from nanny_ops.protocol.readiness import Check, ReadinessReport
+from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
 
@@ -366,8 +366,9 @@ def _restored_upgrade(values: Mapping[str, Any]) -> ReleaseReport:
 
     upgrade = _known(ReleaseReport, values) | {"to_do": checks(values.get("to_do", ()))}
     if (found := values.get("readiness")) is not None:
+        trials = [ServiceTrial(**_known(ServiceTrial, item)) for item in found.get("trials", ())]
         upgrade["readiness"] = ReadinessReport(
-            **_known(ReadinessReport, found) | {"checks": checks(found.get("checks", ()))}
+            **_known(ReadinessReport, found) | {"checks": checks(found.get("checks", ())), "trials": trials}
         )
     return ReleaseReport(**upgrade)
 

@@ -18,7 +18,7 @@ from nanny_ops.machine.targets.target import Call
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.probe import Probe
-from nanny_ops.protocol.readiness import Check, ReadinessReport
+from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from tests.unit.machine.procedure.stage import LIST, UNIT, FakeScripts, FakeTarget, Play, ended, hook
 from tests.unit.machine.procedure.test_workflow import go, outcomes
@@ -96,6 +96,7 @@ def play(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> UpgradePlay:
 
 def test_an_upgrade_downloads_before_its_snapshot_and_reboots_before_its_probes(play: UpgradePlay) -> None:
     play.plan, play.found = replace(PLAN, hooks=[hook("post")]), replace(READY, checks=[CLUSTER])
+    play.found = replace(play.found, trials=[ServiceTrial(service="nginx", result="not_checked")])
     verdict, report = go(play)
     assert (verdict.outcome, verdict.reason) == (Outcome.OK, "Upgraded to Debian 13: 1 package.")
     assert list(outcomes(report)) == [
