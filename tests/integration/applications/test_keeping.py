@@ -249,3 +249,22 @@ def test_damage_of_the_recreation_is_rolled_back_and_no_image_is_suspected(guest
     )
     assert "shop-app-1 differs in the variable KEY. No image is to blame." in result.reason
     assert node.containers() == before
+
+
+@old_and_new
+def test_a_compose_in_the_foreground_goes_on_unless_it_was_told_to_end_with_a_container(
+    guest: DockerGuest, node: Node
+) -> None:
+    push(guest, "1", "calm", "strict")
+    for name, option in (("calm", ""), ("strict", "--abort-on-container-exit")):
+        unit = f"systemd-run --collect --same-dir --unit {name} -p ExecStopPost='docker compose down'"
+        wait = f"until journalctl -Iu {name} | grep -q '{name} 1'; do sleep 1; done"
+        guest.up(name, compose(service(name)), f"{unit} docker compose up {option}; {wait}")
+    push(guest, "2", "calm", "strict")
+    try:
+        result = node.patch(plan=UNWATCHED)
+        assert whys(result) == {"calm": "", "strict": "not_kept"}, reasons(result)
+        assert guest.sh("systemctl is-active calm strict").split() == ["active", "active"]
+        assert (node.log("calm-calm-1"), node.log("strict-strict-1")) == ("calm 2", "strict 1")
+    finally:
+        guest.sh("systemctl stop calm strict || :")

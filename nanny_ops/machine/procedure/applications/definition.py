@@ -7,7 +7,8 @@ import msgspec
 
 from nanny_ops.errors import MachineError
 
-JOB = "service_completed_successfully"
+#: Conditions of ``depends_on``.
+JOB, HEALTHY = "service_completed_successfully", "service_healthy"
 
 
 @dataclass(frozen=True)

@@ -23,6 +23,13 @@ from nanny_ops.protocol.text.plural import first_of
 _ADVICE = "Put that into the files or .env, and run 'docker compose up -d --force-recreate' there."
 #: The options of ``docker network connect`` for fixed addresses.
 _FIXED = {"ip": "IPv4Address", "ip6": "IPv6Address"}
+#: Prints the folder and the arguments of each Compose that stops its whole project when one container ends.
+_ABORTING = r"""
+    for file in $(grep -slx docker-compose /proc/[0-9]*/comm); do
+        words=$(tr '\0' '\n' <"${file%comm}cmdline")
+        case $words in *--abort-on-container-* | *--exit-code-from*) readlink "${file%comm}cwd"; echo "$words" ;; esac
+    done; true
+"""
 
 
 @dataclass(frozen=True)
@@ -47,6 +54,7 @@ def plan(target: Target, files: Files, services: Collection[str], updated: Colle
         if lost := settings.against_files(one, files.config, service):
             raise MachineError(f"{one.name.lstrip('/')} differs from its files in {first_of(lost, 3)}. {_ADVICE}")
     _check_copied_files(target, files, pairs)
+    _check_foreground(target, files)
     after = [call for service, one in pairs for call in _by_hand(files.config, service, one)]
     return Kept([["proxies", *_proxies(files.config, pairs)]], after)
 
@@ -89,6 +97,17 @@ def _proxies(config: Config, pairs: Sequence[tuple[str, Inspected]]) -> Iterator
             raise MachineError(f"{names} were started with different values of {variables[0]}. {_ADVICE}")
         if any(seen):
             yield from (key, *next(iter(seen.values())))
+
+
+def _check_foreground(target: Target, files: Files) -> None:
+    """Look for an ``up`` that would end the project with its first old container. Raises MachineError."""
+    (result,) = run_queries(target, [Query(argv=["sh", "-c", _ABORTING], seconds=docker.SECONDS)])
+    if result.code != 0:
+        raise MachineError(f"The processes of Compose cannot be read: {docker.failure(result)}")
+    words = {word.removeprefix("--file=") for word in result.output.splitlines()}
+    if words & {files.labelled.directory, *files.labelled.files.split(",")}:
+        advice = "Start it with 'up -d', or without --abort-on-container-exit."
+        raise MachineError(f"A 'docker compose up' in the foreground stops it when a container ends. {advice}")
 
 
 def _check_copied_files(target: Target, files: Files, pairs: Sequence[tuple[str, Inspected]]) -> None:

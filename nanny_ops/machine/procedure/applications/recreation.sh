@@ -113,5 +113,5 @@ start() {
 }
 has() { # service, ID
     containers=$(of_project --all --filter "label=com.docker.compose.service=$1" --filter label=com.docker.compose.oneoff=False)
-    [ "$(docker container inspect --format '{{.Image}}' $containers | sort -u)" = "$2" ] || fail "Compose has not given $1 the new image."
+    [ "$(docker container inspect --format '{{.Image}}' $containers | sort -u)" = "$2" ] || fault "Compose has not given $1 the new image."
 }

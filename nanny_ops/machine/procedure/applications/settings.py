@@ -15,6 +15,7 @@ from nanny_ops.machine.procedure.applications.definition import Config
 from nanny_ops.machine.procedure.applications.docker import COMPOSE_LABEL
 from nanny_ops.machine.procedure.applications.inspection import Inspected
 from nanny_ops.machine.procedure.job_facts import Fingerprint
+from nanny_ops.protocol import image_name
 
 Values = dict[str, Any]
 VARIABLE, MOUNT, NETWORK = "the variable ", "the mount ", "the network "
@@ -106,7 +107,7 @@ def of_container(item: Inspected) -> Values:
     found |= {key: convert(host[name]) for key, (name, convert) in _OF_HOST.items() if host.get(name)}
     found |= {f"the limit {option}": host.get(name) for option, name in LIMITS.items()}
     found |= {"restart": restart_policy(item), "stop_grace_period": config.get("StopTimeout")}
-    found |= {key: config.get(name) for key, name in _OF_CONFIG.items()}
+    found |= {key: config.get(name) for key, name in _OF_CONFIG.items()} | {"image": _image(config.get("Image") or "")}
     found["gpus"] = any(
         "gpu" in json.dumps(request.get("Capabilities")) for request in host.get("DeviceRequests") or ()
     )
@@ -147,6 +148,10 @@ def _labels(labels: Mapping[str, str]) -> Values:
     return {f"the label {name}": f"={value}" for name, value in labels.items() if not name.startswith(_NO_SETTINGS)}
 
 
+def _image(name: str) -> str:
+    return str(image_name.parse(name) or name)
+
+
 def _port(address: str | None, outer: object, inner: str) -> str:
     return f"{'' if address in (None, '0.0.0.0') else address}:{outer or ''}:{inner}"  # noqa: S104  only a text
 
@@ -175,6 +180,7 @@ def of_service(item: Inspected, config: Config, name: str) -> Values:
     found |= _labels(service.get("labels") or {})
     found |= {key: convert(service[key]) for key, (_name, convert) in _OF_HOST.items() if service.get(key)}
     found |= {key: service.get(key) for key in _OF_CONFIG}
+    found["image"] = _image(service["image"]) if service.get("image") else present.get("image")  # else Compose names it
     found["stop_grace_period"] = _nanoseconds(service.get("stop_grace_period") or "") // 10**9
     reserved = service.get("deploy", {}).get("resources", {}).get("reservations", {}).get("devices", ())
     found["gpus"] = bool(service.get("gpus")) or any("gpu" in one.get("capabilities", ()) for one in reserved)

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure.applications.definition import HEALTHY
 from nanny_ops.machine.procedure.applications.files import Files
 from nanny_ops.machine.procedure.applications.inspection import Member
 from nanny_ops.protocol.text.plural import first_of
@@ -20,14 +21,18 @@ class Wave:
     def of(cls, files: Files, changed: Collection[str]) -> "Wave":
         """Return the changed services with those that refer to them, or want to be restarted with them.
 
-        A job is among them only if one of the others waits for it.
+        A job is among them only if one of the others waits for it. So is a service between two of them whose health is
+        waited for: with an old address it would never be healthy.
         """
         found, running = set(changed).intersection(files.running), files.running
         while True:
             needed = files.needed_by(found)
             more = needed.intersection(changed)
+            ties = (pair for name in needed for pair in files.definitions[name].depends_on.items())
+            awaited = {name for name, tie in ties if tie.condition == HEALTHY}
             for name, definition in files.definitions.items():
-                restarts = {other for other, tie in definition.depends_on.items() if tie.restart and name in running}
+                depends_on = definition.depends_on if name in running else {}
+                restarts = {other for other, tie in depends_on.items() if tie.restart or name in awaited}
                 if (name in running or name in needed) and found & (definition.refers_to | restarts):
                     more.add(name)
             if more <= found:

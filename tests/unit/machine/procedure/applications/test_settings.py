@@ -68,6 +68,8 @@ def test_a_setting_that_the_files_have_lost_is_named(key: str) -> None:
             ["healthcheck.retries"],
         ),
         ({"networks": {"back": None, "default": {"aliases": ["www"]}}}, ["the network shop_back"]),
+        ({"image": "127.0.0.1:5000/app:2"}, ["image"]),
+        ({"image": "127.0.0.1:5000/app:latest"}, []),
         ({"privileged": True}, ["privileged"]),
         ({"shm_size": "1"}, ["shm_size"]),
         ({"logging": {"driver": "local"}}, ["logging"]),

@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import ties
-from nanny_ops.machine.procedure.applications.definition import JOB, Definition, Dependency
+from nanny_ops.machine.procedure.applications.definition import HEALTHY, JOB, Definition, Dependency
 from nanny_ops.machine.procedure.applications.docker import Container
 from nanny_ops.machine.procedure.applications.files import Files, split
 from nanny_ops.machine.procedure.applications.inspection import Member
@@ -61,6 +61,12 @@ def test_a_wave_has_what_refers_to_a_service_and_only_the_jobs_that_one_waits_fo
     )
     assert Wave.of(files, ["app", "migrate", "seed"]).services == {"app", "migrate", "side", "backup", "eager"}
     assert files.needed_by(["app"]) == {"app", "migrate", "db"}
+
+
+def test_a_service_between_two_new_ones_goes_with_them_if_its_health_is_waited_for() -> None:
+    web, bot = Definition(depends_on={"app": Dependency()}), Definition(depends_on={"web": Dependency(HEALTHY)})
+    files = project("shop", app=Definition(), web=web, bot=bot)
+    assert [len(Wave.of(files, changed).services) for changed in (["app"], ["bot"], ["app", "bot"])] == [1, 1, 3]
 
 
 def test_other_projects_follow_in_order_and_a_stopped_container_is_named() -> None:
