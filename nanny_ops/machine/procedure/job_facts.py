@@ -199,8 +199,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: The projects to recreate, and the services whose images stay as they are.
     image_work: list[ProjectWork] = field(default_factory=list)
     images_left: list[ImageUpdate] = field(default_factory=list)
-    #: All containers before the recreation; None until they are read.
-    containers_before: list[ContainerState] | None = None
+    #: All containers before the recreation.
+    containers_before: list[ContainerState] = field(default_factory=list)
     #: Whether the recreation itself has failed or done damage, for which no image is to blame.
     recreation_at_fault: bool = False
     #: How many of those projects were recreated; None until that step has ended.

@@ -50,6 +50,7 @@ def test_projects_that_cannot_be_updated_have_their_reason(guest: DockerGuest) -
     guest.up("shell", WEB.replace("none", "none, environment: [A=$A]"), "A=1 docker compose up -d")
     guest.up("moved", WEB, "docker compose up -d; rm compose.yaml")
     guest.up("broken", WEB, "docker compose up -d; echo '  x: [' >>compose.yaml")
+    guest.up("dollar", WEB, "docker compose up -d; sed -i 's/none/none, hostname: \"s3cret${c\"/' compose.yaml")
     guest.sh(f"docker tag {APP} local:1")
     pinned = f"  pin: {{image: '{APP}@{digest}', network_mode: none}}\n"
     own = f"  own: {{image: 'local:1', network_mode: none}}\n  made: {{image: {APP}, build: ., network_mode: none}}\n"
@@ -65,6 +66,7 @@ def test_projects_that_cannot_be_updated_have_their_reason(guest: DockerGuest) -
     assert {name: project.why for name, project in found.items()} == {
         "": "docker_run",
         "broken": "files_unread",
+        "dollar": "files_unread",
         "mixed": "",
         "moved": "files_missing",
         "old": "compose_1",
@@ -72,6 +74,7 @@ def test_projects_that_cannot_be_updated_have_their_reason(guest: DockerGuest) -
         "shell": "files_differ",
         "stack": "portainer",
     }
+    assert ("interpolation" in found["dollar"].reason, "s3cret" in found["dollar"].reason) == (True, False)
     assert "shell-web-1" in found["shell"].reason
     assert [item.name for item in found[""].services] == ["alone"]
     whys = {item.name: item.why for item in found["mixed"].services}

@@ -258,7 +258,7 @@ def test_a_compose_in_the_foreground_goes_on_unless_it_was_told_to_end_with_a_co
     push(guest, "1", "calm", "strict")
     for name, option in (("calm", ""), ("strict", "--abort-on-container-exit")):
         unit = f"systemd-run --collect --same-dir --unit {name} -p ExecStopPost='docker compose down'"
-        wait = f"until journalctl -Iu {name} | grep -q '{name} 1'; do sleep 1; done"
+        wait = f"until journalctl --all -Iu {name} | grep -q '{name} 1'; do sleep 1; done"
         guest.up(name, compose(service(name)), f"{unit} docker compose up {option}; {wait}")
     push(guest, "2", "calm", "strict")
     try:
@@ -268,3 +268,14 @@ def test_a_compose_in_the_foreground_goes_on_unless_it_was_told_to_end_with_a_co
         assert (node.log("calm-calm-1"), node.log("strict-strict-1")) == ("calm 2", "strict 1")
     finally:
         guest.sh("systemctl stop calm strict || :")
+
+
+def test_other_projects_follow_also_after_a_failure_that_nothing_rolls_back(guest: DockerGuest, node: Node) -> None:
+    push(guest, "1", "vpn", "client")
+    guest.up("vpn", compose(networked("vpn", "", "container_name: vpn")))
+    guest.up("a", compose(service("client", "", "network_mode: container:vpn")))
+    guest.sh("docker network create front; docker network connect front vpn")
+    push(guest, "2", "vpn")
+    result = node.patch("docker network disconnect front vpn >&2; docker network rm front >&2; echo '[]'", UNWATCHED)
+    assert (result.outcome, whys(result)["vpn"]) == ("unhealthy", "damaged"), result.reason
+    assert "eth0" in guest.sh("docker exec a-client-1 cat /proc/net/dev")

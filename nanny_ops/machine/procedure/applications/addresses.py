@@ -30,6 +30,8 @@ _PEERS = f"""
 """
 #: A restart can change an address too, so that the next proxy in a chain needs one.
 ROUNDS, RESTART_SECONDS = 8, 300
+#: Docker's words if the container whose namespace another needs has crashed, which is for the health check to judge.
+_OWNER_IS_DOWN = re.compile(r"non.running container|is restarting|is not running")
 
 
 def users(target: Target, members: Sequence[Member]) -> dict[str, set[str]]:
@@ -86,19 +88,23 @@ def refresh(target: Target, before: Sequence[ContainerState], members: list[Memb
     states, restarted = {item.name: item for item in before}, list[str]()
     known = {name: item.addresses for name, item in states.items()}
     moved: dict[str, set[str]] = {}
+    # A container that crashes starts again and again; each of its users is restarted for it once.
+    served: set[tuple[str, str]] = set()
     for _round in range(ROUNDS):
         for item in members:
             now, old = of(item, members), known.get(item.name, {})
             moved.setdefault(item.name, set()).update(name for name in now if old.get(name, now[name]) != now[name])
             known[item.name] = old | now
-        stale = {item.name: uses for item in members if (uses := set(_outdated(item, members, states, moved)))}
+        pairs = {(item.name, other) for item in members for other in _outdated(item, members, states, moved)} - served
+        stale = sorted({name for name, _other in pairs})
         if not stale:
             return restarted
-        names = [name for name in stale if not _waits(name, stale, states)] or list(stale)
+        names = [name for name in stale if not _waits(name, stale, states)] or stale
         _restart(target, names)
+        served = {pair for pair in served if pair[1] not in names} | {pair for pair in pairs if pair[0] in names}
         restarted += [name for name in names if name not in restarted]
         members = inspection.members(target)
-    return restarted  # what restarts by itself moves for ever; the health check judges that
+    return restarted
 
 
 def _outdated(
@@ -132,5 +138,5 @@ def _start(item: Member) -> datetime:
 def _restart(target: Target, names: Sequence[str]) -> None:
     query = docker.with_errors(docker.command("restart", "--", *names), seconds=RESTART_SECONDS)
     (result,) = run_queries(target, [query])
-    if result.code != 0:
+    if result.code != 0 and not _OWNER_IS_DOWN.search(result.output):
         raise MachineError(f"A container that used an old address could not be restarted: {docker.failure(result)}")

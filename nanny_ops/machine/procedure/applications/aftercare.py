@@ -1,4 +1,4 @@
-"""Compare the containers before and after a recreation, and repair what can be repaired."""
+"""Compare the containers before and after a recreation."""
 
 from collections.abc import Collection, Iterator, Sequence
 
@@ -30,12 +30,9 @@ def record(target: Target, recreated: Collection[str], salt: str) -> list[Contai
     ]
 
 
-def check(target: Target, before: Sequence[ContainerState], salt: str) -> list[str]:
-    """Return the containers that had to be restarted. Raises MachineError with what has changed beside the images."""
-    members = inspection.members(target)
-    if found := list(_damage(target, before, members, salt)):
-        raise MachineError(plain(f"{first_of(found, 3)}.")[:900])
-    return addresses.refresh(target, before, members)
+def damage(target: Target, before: Sequence[ContainerState], salt: str) -> str:
+    """Return what has changed beside the images; empty if nothing has. Raises MachineError."""
+    return plain(first_of(list(_damage(target, before, inspection.members(target), salt)), 3))[:900]
 
 
 def _owners(item: Member, members: Sequence[Member]) -> list[str]:

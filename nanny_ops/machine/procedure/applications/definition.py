@@ -20,6 +20,13 @@ class Dependency:
 
 
 @dataclass(frozen=True)
+class Deployment:
+    """The section ``deploy``."""
+
+    replicas: int = 1
+
+
+@dataclass(frozen=True)
 class Definition:
     """How a service is tied to others; it has none of the service's values, which may be secrets."""
 
@@ -29,6 +36,13 @@ class Definition:
     pid: str = ""
     ipc: str = ""
     volumes_from: list[str] = field(default_factory=list)
+    scale: int | None = None
+    deploy: Deployment = field(default_factory=Deployment)
+
+    @property
+    def replicas(self) -> int:
+        """Return how many containers it is to have."""
+        return self.deploy.replicas if self.scale is None else self.scale
 
     def shares(self, kind: str) -> set[str]:
         """Return the names of the kind ``service`` or ``container`` whose network, processes or IPC it shares."""

@@ -19,12 +19,13 @@ from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text.plural import first_of
 
 _MISSING = 65
-#: Compose writes warnings beside its result, so its errors are asked for only after a failure.
+#: Compose writes warnings beside its result, so its errors are asked for only after a failure. The lines after a
+#: complaint about an interpolation have the value, which may be a password.
 _CONFIG = f"""
     files=$1; shift
     IFS=,; set -f
     for file in $files; do [ -e "$file" ] || {{ echo "$file"; exit {_MISSING}; }}; done
-    config=$("$@" 2>/dev/null) || {{ "$@" 2>&1 >/dev/null | tail -n 3; exit 1; }}
+    config=$("$@" 2>/dev/null) || {{ "$@" 2>&1 >/dev/null | sed '/invalid interpolation format/q' | tail -n 3; exit 1; }}
     printf '%s\\n' "$config" | sed 's/^ *//'
 """
 _MAX_CONFIG = 220 * 1024
@@ -73,7 +74,8 @@ class Files:
         waiting = list(found)
         while waiting:
             for name, tie in self.definitions.get(waiting.pop(), Definition()).depends_on.items():
-                if name not in found and (name in running or (tie.condition == JOB and name in present)):
+                is_job = tie.condition == JOB and name in present
+                if name not in found and name in self.definitions and (name in running or is_job):
                     found.add(name)
                     waiting.append(name)
         return found
@@ -96,7 +98,7 @@ class Files:
         sources = [mount.source for item in self.containers for mount in item.mounts if mount]
         # "~" in a file was the home of whoever started the project.
         homes = [found[0] for path in (directory, *sources) if (found := re.match(r"/home/[^/]+", path))]
-        environment = [f"PWD={directory}"]
+        environment = [f"PWD={directory}", "COMPOSE_REMOVE_ORPHANS=false"]  # they may run from other files
         if homes and not any(source.startswith("/root/") for source in sources):
             environment.append(f"HOME={homes[0]}")
         arguments = ["--ansi=never", f"--project-name={self.name}", f"--project-directory={directory}"]
@@ -113,9 +115,7 @@ class Files:
 
     def is_scaled(self, service: str) -> bool:
         """Return whether a service has another number of containers than the files give it."""
-        defined = self.config.services.get(service, {})
-        wanted: int = defined.get("scale", defined.get("deploy", {}).get("replicas", 1))
-        return len(self.of([service])) != wanted
+        return len(self.of([service])) != self.definitions[service].replicas
 
     def leave(self, why: str, reason: str) -> None:
         """Record why Compose cannot work with the files."""
@@ -158,7 +158,10 @@ def examine(target: Target, everything: Sequence[Files], compose_version: str) -
         elif network := _NEW_NETWORK.search(result.output):
             files.leave("files_differ", f"Compose would recreate the network {network[1][:255]}. {_ADVICE}")
         elif changed := set(_CHANGE.findall(result.output)):
-            _compare(target, files, changed)
+            try:
+                _compare(target, files, changed)
+            except MachineError as error:
+                files.leave("files_unread", error.message)
 
 
 def _config_query(files: Files, *options: str) -> Query:
@@ -195,6 +198,8 @@ def _read(target: Target, files: Files, result: QueryResult) -> None:
             files.leave("files_unread", error.message)
         files.definitions = files.config.definitions()
         known = {name: item.profiles for name, item in files.definitions.items()}
+        if not files.why and (lacking := sorted(set(files.running) - known.keys())):
+            files.leave("files_differ", f"They lack {first_of(lacking, 3)}.")
         files.profiles = files.profiles or _profiles_for(known, files)
 
 
@@ -224,7 +229,7 @@ def _depends_on(item: Container) -> set[str]:
 
 
 def _compare(target: Target, files: Files, changed: set[str]) -> None:
-    """Tell edited files from the other reasons for which ``up`` recreates, such as a tag that has moved."""
+    """Tell edited files from the other reasons for which ``up`` recreates, such as a moved tag. Raises MachineError."""
     active = files.of(files.active)
     touched = [item for item in active if item.name.lstrip("/") in changed]
     if len(touched) < len(changed):  # Compose calls a container by another name than Docker, or creates one
@@ -233,11 +238,7 @@ def _compare(target: Target, files: Files, changed: set[str]) -> None:
     hashes = {tuple(line.split()) for result in results for line in result.output.splitlines()}
     if not (doubtful := [item for item in touched if (item.service, item.config_hash) not in hashes]):
         return
-    try:
-        inspected = inspection.containers(target, [item.id for item in doubtful])
-    except MachineError as error:
-        files.leave("files_unread", error.message)
-        return
+    inspected = inspection.containers(target, [item.id for item in doubtful])
     differing = []
     for item in doubtful:
         names = settings.against_files(inspected[item.id], files.config, item.service)

@@ -147,7 +147,7 @@ def _script(works: Sequence[ProjectWork]) -> str:
         f'docker() {{ {shlex.join(docker.command())} "$@"; }}',
     ]
     for number, work in enumerate(works):
-        calls = [*(work.calls or _earlier_calls(work)), ["within", work.project]]
+        calls = [*(work.calls or _earlier_calls(work)), ["settle"], ["within", work.project]]
         calls += [["has", item.service, item.image_id] for item in work.updates]
         lines += [*map(shlex.join, calls), f"echo done {number}"]
     return "\n".join([*lines, "echo '[]'", ""])

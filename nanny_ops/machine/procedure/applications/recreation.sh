@@ -1,15 +1,23 @@
 #!/bin/sh
 # Recreate containers. recreation.py appends the function docker and the calls for each project.
 # shellcheck disable=SC2086
-pinned='' config='' problem='' halted=''
+pinned='' config='' problem='' blame='' halted=''
 trap '[ -z "$config" ] || rm -rf "$config"' EXIT
 trap 'exit 143' TERM INT HUP
-fail() { unpin; [ -z "$halted" ] || docker start $halted >/dev/null 2>&1; echo "$1" | tail -n 1 >&2; exit 1; }
-# A failure that no image causes.
-fault() { echo 'at fault'; fail "$1"; }
+# Once old containers are gone, all that is tied to them is started whatever fails: the guest may have no snapshot.
+# So the first failure is only noted, with "at fault" if no image causes one like it.
+note() { [ -n "$problem" ] || { problem=${1:-A command of Docker has failed.} blame=${2:-}; }; }
+try() { said=$("$@" 2>&1 </dev/null) || note "$said" 'at fault'; }
+settle() {
+    [ -n "$problem" ] || return 0
+    unpin
+    [ -z "$halted" ] || docker start $halted >/dev/null 2>&1
+    echo "$blame"
+    echo "$problem" | tail -n 1 >&2
+    exit 1
+}
+fault() { note "$1" 'at fault'; settle; }
 must() { said=$("$@" 2>&1 </dev/null) || fault "$said"; }
-# Once old containers are gone, the new ones are started whatever fails: the guest may have no snapshot.
-try() { said=$("$@" 2>&1 </dev/null) || problem=${problem:-${said:-A command of Docker has failed.}}; }
 within() { project=$1; }
 # Compose gives a container the image that its tag names, so the tag of what is to stay names its own meanwhile.
 pin() { # ID, name
@@ -89,24 +97,19 @@ connected() { # name, network, options
     try docker network connect "$@" -- "$network" "$name"
 }
 not_started() {
-    [ -z "$problem" ] || fault "$problem"
     case $1 in
         *'port is already allocated'* | *'ddress already in use'* | *'gathering device information'* | *'No such container'* | *'source path does not exist'*)
-            fault "$1" ;;
+            note "$1" 'at fault' ;;
+        *) note "$1" ;;
     esac
-    fail "$1"
 }
 up() {
-    start "$@"
-    [ -z "$problem" ] || fault "$problem"
-}
-start() {
     said=$("$@" 2>&1 </dev/null) && return
     # Compose gives up on a dependency that is unhealthy, though it may only be migrating its data.
-    [ -n "$(of_project --filter health=unhealthy)" ] || not_started "$said"
+    [ -n "$(of_project --filter health=unhealthy)" ] || { not_started "$said"; return; }
     turns=0
     while [ -n "$(of_project --filter health=unhealthy)" ]; do
-        [ $((turns += 1)) -le 60 ] || not_started "$said"
+        [ $((turns += 1)) -le 60 ] || { not_started "$said"; return; }
         sleep 5
     done
     said=$("$@" 2>&1 </dev/null) || not_started "$said"

@@ -1,7 +1,7 @@
 """The settings of a container under the names that Compose files give them, to compare it with its files or successor.
 
 Only listed settings are compared, since each version of Docker fills in others in its own way. A value is any JSON;
-what is empty, false or 0 is left out.
+what is empty, false or 0 is left out. The public functions raise MachineError for one of an unknown form.
 """
 
 import hashlib
@@ -9,8 +9,10 @@ import json
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications.definition import Config
 from nanny_ops.machine.procedure.applications.docker import COMPOSE_LABEL
 from nanny_ops.machine.procedure.applications.inspection import Inspected
@@ -37,6 +39,14 @@ _OF_CONFIG = {"tty": "Tty", "stdin_open": "OpenStdin", "hostname": "Hostname", "
 _NO_SETTINGS = (COMPOSE_LABEL, "org.opencontainers.", "org.label-schema.")
 
 
+@contextmanager
+def _known_forms() -> Iterator[None]:
+    try:
+        yield
+    except (AttributeError, LookupError, TypeError, ValueError) as error:
+        raise MachineError("Docker or Compose has described a setting in an unknown form.") from error
+
+
 def _same(value: Any) -> Any:
     return value
 
@@ -50,6 +60,8 @@ def _capabilities(value: Iterable[str]) -> list[str]:
 
 
 def _hosts(value: Iterable[str]) -> list[str]:
+    if isinstance(value, Mapping):  # as old versions of Compose print them
+        value = [f"{name}:{address}" for name, address in value.items()]
     return _words(re.sub(r"[\[\]]", "", text).replace("=", ":") for text in value)
 
 
@@ -100,6 +112,7 @@ LIMITS |= {"cpus": "NanoCpus", "cpu-shares": "CpuShares", "cpu-quota": "CpuQuota
 LIMITS |= {"cpuset-cpus": "CpusetCpus", "pids-limit": "PidsLimit"}
 
 
+@_known_forms()
 def of_container(item: Inspected) -> Values:
     """Return the settings of a container."""
     config, host = item.config or {}, item.host
@@ -165,6 +178,7 @@ def _cleaned(values: Values) -> Values:
     return {key: value for key, value in values.items() if value and value != [""]}
 
 
+@_known_forms()
 def of_service(item: Inspected, config: Config, name: str) -> Values:
     """Return the settings that the files would give to that container, with its image and its anonymous volumes."""
     service, present = config.services[name], of_container(item)
@@ -242,6 +256,7 @@ def _networks(service: Mapping[str, Any], config: Config, item: Inspected) -> It
         yield key, [endpoint.get("ipv4_address", ""), endpoint.get("ipv6_address", ""), aliases]
 
 
+@_known_forms()
 def against_files(item: Inspected, config: Config, name: str) -> list[str]:
     """Return the settings that a container would lose or gain by its files, without those that an update keeps."""
     present, wanted = of_container(item), of_service(item, config, name)
@@ -254,8 +269,13 @@ def against_files(item: Inspected, config: Config, name: str) -> list[str]:
     return [key for key in sorted({*present, *wanted} - kept) if present.get(key) != wanted.get(key)]
 
 
-def unmet(service: Mapping[str, Any], item: Inspected) -> Iterator[str]:
-    """Yield what the files ask for in vain; where they are silent, the engine's own defaults count."""
+@_known_forms()
+def unmet(service: Mapping[str, Any], item: Inspected) -> list[str]:
+    """Return what the files ask for in vain; where they are silent, the engine's own defaults count."""
+    return list(_unmet(service, item))
+
+
+def _unmet(service: Mapping[str, Any], item: Inspected) -> Iterator[str]:
     host, logging = item.host, service.get("logging") or {}
     logged = host.get("LogConfig") or {}
     if logging.get("driver", logged.get("Type")) != logged.get("Type"):
@@ -273,6 +293,7 @@ def unmet(service: Mapping[str, Any], item: Inspected) -> Iterator[str]:
             yield key
 
 
+@_known_forms()
 def fingerprint(item: Inspected, salt: str) -> Fingerprint:
     """Return the settings in a form that can be stored: each as a hash, too short to give its value away."""
     values, defaults = of_container(item), _cleaned(_of_config(item.defaults))

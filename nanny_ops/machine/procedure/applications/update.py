@@ -1,9 +1,20 @@
 """The steps of a patch that updates images: the pull before the snapshot, and the recreation after the script."""
 
+import contextlib
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.applications import aftercare, discovery, pull, recreation, removal
+from nanny_ops.machine.procedure.applications import (
+    addresses,
+    aftercare,
+    discovery,
+    inspection,
+    pull,
+    recreation,
+    removal,
+)
 from nanny_ops.machine.procedure.applications.discovery import Found
 from nanny_ops.machine.procedure.applications.fetch import Fetcher
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
@@ -15,7 +26,10 @@ from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.text.plural import counted, first_of
 
+T = TypeVar("T")
 PULL, RECREATE = "pull", recreation.NAME
+#: How often the containers are read before that counts as failed, and the seconds between.
+TRIES, PAUSE = 4, 10
 
 
 def is_wanted(context: JobContext) -> bool:
@@ -48,30 +62,48 @@ def recreate(context: JobContext) -> None:
     was_begun = context.journal.begun(RECREATE)
     if not works or context.journal.ended(RECREATE) is not None or (context.cancelled and not was_begun):
         return
+    if not was_begun:
+        names = {name for work in works for name in work.containers}
+        try:
+            before = _patiently(context, lambda: aftercare.record(context.target, names, context.job.job_id))
+        except MachineError as error:
+            left = [replace(item, why="not_reached", reason=error.message[:1024]) for item in _updates(works)]
+            context.remember(image_work=[], images_left=[*left, *context.journal.facts.images_left])
+            context.notes.append(f"No image was updated. {error.message}")
+            return
+        context.remember(containers_before=before)
     context.attempt(RECREATE, lambda: _recreate(context, works, was_begun=was_begun))
 
 
+def _patiently(context: JobContext, read: Callable[[], T]) -> T:
+    """Try again, since an engine that starts many containers answers slowly. Raises MachineError."""
+    for _turn in range(TRIES - 1):
+        with contextlib.suppress(MachineError):
+            return read()
+        with contextlib.suppress(StepFailed):  # the step after this one sees that the job is cancelled
+            context.wait(PAUSE)
+    return read()
+
+
 def _recreate(context: JobContext, works: list[ProjectWork], *, was_begun: bool) -> str:
-    """Run the script between two looks at the containers. Raises StepFailed."""
-    target, salt, before = context.target, context.job.job_id, context.journal.facts.containers_before
-    if before is None:
-        try:
-            before = aftercare.record(target, {name for work in works for name in work.containers}, salt)
-        except MachineError as error:
-            context.remember(projects_done=0, recreation_at_fault=True)
-            raise StepFailed(Outcome.UNHEALTHY, f"No container was recreated. {error.message}") from error
-        context.remember(containers_before=before)
+    """Run the script, and compare the containers with those before it. Raises StepFailed."""
+    target, before = context.target, context.journal.facts.containers_before
     result = recreation.run(context, works, was_begun=was_begun)
     done = len(works) if result.outcome in GOOD else min(recreation.projects_done(context), len(works) - 1)
     context.remember(projects_done=done, changed_images=_updates(works[: done + 1]))
     if done < len(works):
         outcome = Outcome.CANCELLED if result.outcome is Outcome.CANCELLED else Outcome.UNHEALTHY
         reason = f"The project {works[done].project} could not be recreated. {result.reason}"
+        if outcome is not Outcome.CANCELLED:
+            with contextlib.suppress(MachineError):  # the guest may stay as it is now
+                addresses.refresh(target, before, inspection.members(target))
         raise _own_fault(context, reason) if recreation.is_at_fault(context) else StepFailed(outcome, reason)
     try:
-        restarted = aftercare.check(target, before, salt)
+        if damage := _patiently(context, lambda: aftercare.damage(target, before, context.job.job_id)):
+            raise _own_fault(context, f"The recreation has not kept the containers: {damage}")
+        restarted = _patiently(context, lambda: addresses.refresh(target, before, inspection.members(target)))
     except MachineError as error:
-        raise _own_fault(context, f"The recreation has not kept the containers: {error.message}") from error
+        raise _own_fault(context, f"The recreation could not be finished. {error.message}") from error
     again = f" Restarted, for an address that has changed: {first_of(restarted, 5)}." if restarted else ""
     return f"Recreated: {_names(_updates(works))}.{again}"
 
@@ -98,9 +130,9 @@ def tidy(context: JobContext) -> None:
 
 def outside_data(context: JobContext) -> list[str]:
     """Return the projects whose new code may have changed data outside the snapshot."""
-    facts = context.journal.facts
-    if not context.journal.begun(RECREATE) or (facts.recreation_at_fault and facts.containers_before is None):
+    if not context.journal.begun(RECREATE):
         return []
+    facts = context.journal.facts
     begun = facts.image_work
     if facts.projects_done is not None:  # else any of them may have been reached
         begun = begun[: facts.projects_done + 1]

@@ -115,6 +115,11 @@ def test_an_empty_volume_in_place_of_that_of_the_image_is_a_change() -> None:
     assert changes(replace(BEFORE, mounts=mounts)) == ["the mount /cache"]
 
 
+def test_a_setting_of_an_unknown_form_is_an_error() -> None:
+    with pytest.raises(MachineError, match="unknown form"):
+        differences(files(ports=["80:80"]))
+
+
 def test_no_value_is_stored_or_shown() -> None:
     assert "Berlin" not in f"{settings.fingerprint(BEFORE, 'salt')} {BEFORE} {files()} {files().definitions()}"
 
