@@ -64,7 +64,8 @@ _TORN = Problem(Outcome.AGENT_ERROR, "The job was interrupted while it copied th
 class Cancel:
     """Watches for cancellation; a container is asked to stop the script before ``pct exec`` is killed."""
 
-    marker: Path
+    #: None for a script that no cancellation ends.
+    marker: Path | None
     halt: Callable[[], None]
     needs_halt: bool
     tick: Callable[[], float] = time.monotonic
@@ -74,7 +75,7 @@ class Cancel:
 
     def __call__(self) -> bool:
         """Return True if the local process must be terminated now."""
-        self.requested = self.requested or self.marker.exists()
+        self.requested = self.requested or (self.marker is not None and self.marker.exists())
         if not self.requested or not self.needs_halt:
             return self.requested
         if self.tick() - self.last < HALT_PAUSE:
@@ -118,6 +119,8 @@ class ScriptRun:
     on_output: Callable[[], None] = lambda: None
     #: Whether a script may be copied and started in one call; a truncated one is still not started.
     at_once: bool = False
+    #: Whether a script that has begun runs to its end or its time limit, also if the job is cancelled.
+    ignores_cancel: bool = False
 
     def run(self, call: Call, *, on_start: Callable[[], None], prefix: str = "") -> RunResult:
         """Run a script to its end; ``on_start`` is called just before it begins. Raises OSError from ``on_start``."""
@@ -166,7 +169,8 @@ class ScriptRun:
             self.log(error)
 
     def _stopping(self, call: Call, prefix: str) -> "_Stopping":
-        cancel = Cancel(self.directory / "cancel", lambda: self.target.halt(call.job_id), self.needs_halt, self.tick)
+        marker = None if self.ignores_cancel else self.directory / "cancel"
+        cancel = Cancel(marker, lambda: self.target.halt(call.job_id), self.needs_halt, self.tick)
         stall = min(self.stall, call.timeout / 4)
 
         def on_stall(seconds: float) -> None:

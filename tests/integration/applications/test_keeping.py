@@ -1,6 +1,8 @@
 """After an update all that ran still runs as it did, also in what no Compose file says; or the project is left."""
 
 import json
+import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -8,7 +10,7 @@ import pytest
 from nanny_ops.lab.guests.docker_variant import Variant
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import JobResult
-from tests.integration.applications.patching import REGISTRY, STAYS, Node, compose, report, service, whys
+from tests.integration.applications.patching import REGISTRY, STAYS, Node, compose, order, report, service, whys
 from tests.support.docker_lab import DockerGuest, old_and_new
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1200)]
@@ -279,3 +281,22 @@ def test_other_projects_follow_also_after_a_failure_that_nothing_rolls_back(gues
     result = node.patch("docker network disconnect front vpn >&2; docker network rm front >&2; echo '[]'", UNWATCHED)
     assert (result.outcome, whys(result)["vpn"]) == ("unhealthy", "damaged"), result.reason
     assert "eth0" in guest.sh("docker exec a-client-1 cat /proc/net/dev")
+
+
+def test_a_cancelled_order_leaves_no_service_down(guest: DockerGuest, node: Node) -> None:
+    guest.registry.push("migrate:latest", ":")
+    push(guest, "1", "app")
+    waits = "depends_on: {migrate: {condition: service_completed_successfully}}"
+    migrate = service("migrate", "", "volumes: [./data:/data]", "restart: 'no'")
+    guest.up("shop", compose(service("app", "", waits), migrate))
+    guest.registry.push("migrate:latest", "touch /data/begun; until [ -e /data/go ]; do sleep 1; done; sleep 5")
+    push(guest, "2", "app")
+    job, data = order(guest, plan=UNWATCHED), guest.root / "opt/shop/data"
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(node.run, job)
+        while not ((data / "begun").exists() or running.done()):
+            time.sleep(0.2)
+        (node.jobs_dir / job.job_id / "cancel").touch()
+        (data / "go").touch()
+        assert whys(running.result()) == {"app": "", "migrate": ""}
+    assert node.log("shop-app-1") == "app 2"

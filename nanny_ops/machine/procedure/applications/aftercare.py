@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
-from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import addresses, inspection, settings
 from nanny_ops.machine.procedure.applications.inspection import Member
 from nanny_ops.machine.procedure.job_facts import ContainerState

@@ -25,7 +25,8 @@ _CONFIG = f"""
     files=$1; shift
     IFS=,; set -f
     for file in $files; do [ -e "$file" ] || {{ echo "$file"; exit {_MISSING}; }}; done
-    config=$("$@" 2>/dev/null) || {{ "$@" 2>&1 >/dev/null | sed '/invalid interpolation format/q' | tail -n 3; exit 1; }}
+    config=$("$@" 2>/dev/null) ||
+        {{ "$@" 2>&1 >/dev/null | sed '/invalid interpolation format/q' | tail -n 3; exit 1; }}
     printf '%s\\n' "$config" | sed 's/^ *//'
 """
 _MAX_CONFIG = 220 * 1024

@@ -117,7 +117,8 @@ def run(context: JobContext, works: Sequence[ProjectWork], *, was_begun: bool) -
             arguments=[],
             timeout=context.job.timeout_seconds,
         )
-        runner = replace(context.scripts, at_once=True, stall=0)
+        # Between its two calls of Compose the services are down, and a cancelled job is not rolled back.
+        runner = replace(context.scripts, at_once=True, stall=0, ignores_cancel=True)
         followed = runner.resume(call, prefix=f"{NAME}.") if was_begun else None
         if followed is not None and followed.done is not None:
             return followed

@@ -92,12 +92,10 @@ def _recreate(context: JobContext, works: list[ProjectWork], *, was_begun: bool)
     done = len(works) if result.outcome in GOOD else min(recreation.projects_done(context), len(works) - 1)
     context.remember(projects_done=done, changed_images=_updates(works[: done + 1]))
     if done < len(works):
-        outcome = Outcome.CANCELLED if result.outcome is Outcome.CANCELLED else Outcome.UNHEALTHY
         reason = f"The project {works[done].project} could not be recreated. {result.reason}"
-        if outcome is not Outcome.CANCELLED:
-            with contextlib.suppress(MachineError):  # the guest may stay as it is now
-                addresses.refresh(target, before, inspection.members(target))
-        raise _own_fault(context, reason) if recreation.is_at_fault(context) else StepFailed(outcome, reason)
+        with contextlib.suppress(MachineError):  # the guest may stay as it is now
+            addresses.refresh(target, before, inspection.members(target))
+        raise _own_fault(context, reason) if recreation.is_at_fault(context) else StepFailed(Outcome.UNHEALTHY, reason)
     try:
         if damage := _patiently(context, lambda: aftercare.damage(target, before, context.job.job_id)):
             raise _own_fault(context, f"The recreation has not kept the containers: {damage}")
