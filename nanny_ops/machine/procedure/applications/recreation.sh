@@ -7,7 +7,7 @@ trap 'exit 143' TERM INT HUP
 # Once old containers are gone, all that is tied to them is started whatever fails: the guest may have no snapshot.
 # So the first failure is only noted, with "at fault" if no image causes one like it.
 note() { [ -n "$problem" ] || { problem=${1:-A command of Docker has failed.} blame=${2:-}; }; }
-try() { said=$("$@" 2>&1 </dev/null) || note "$said" 'at fault'; }
+try() { said=$("$@" 2>&1 </dev/null) || { note "$said" 'at fault'; return 1; }; }
 settle() {
     [ -n "$problem" ] || return 0
     unpin
@@ -94,11 +94,13 @@ limited() { # name, options of docker update; Docker shows CPUs in billionths
 connected() { # name, network, options
     name=$1 network=$2
     shift 2
-    try docker network connect "$@" -- "$network" "$name"
+    # Docker connects a stopped container also to a network that is gone, and then cannot start it.
+    try docker network inspect --format '{{.Id}}' -- "$network" && try docker network connect "$@" -- "$network" "$name"
 }
 not_started() {
     case $1 in
-        *'port is already allocated'* | *'ddress already in use'* | *'gathering device information'* | *'No such container'* | *'source path does not exist'*)
+        *'port is already allocated'* | *'ddress already in use'* | *'gathering device information'* | \
+            *'No such container'* | *'source path does not exist'* | *': network '*' not found'*)
             note "$1" 'at fault' ;;
         *) note "$1" ;;
     esac
