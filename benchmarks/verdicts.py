@@ -1,5 +1,6 @@
 """How often the verdict of ``nanny-ops patch GUEST --yes`` agrees with what a user of the guest sees.
 
+The set ``upgrades`` measures how many guests reach Debian 13 if their admin follows what the product prints.
 Needs root and the packages in requirements/debian-machines.txt.
 """
 
@@ -19,10 +20,11 @@ from pathlib import Path
 
 from benchmarks._figures import Figure, show
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
-from benchmarks._verdicts.scenario import SERVER_SETS, SETS, Scenario, load_all
+from benchmarks._verdicts.scenario import SERVER_SETS, SETS, UPGRADE_SETS, Scenario, load_all
 from benchmarks._verdicts.site import run_apart, site
 from benchmarks._verdicts.sweep import with_compared_profiles
 from benchmarks._verdicts.trial import Guest, Result, Trial, play
+from benchmarks._verdicts.upgrade import with_upgrade
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.guests.docker_variant import VARIANTS
@@ -38,6 +40,9 @@ def figures(trials: list[Trial]) -> list[Figure]:
     result = []
     for name in SETS:
         of_set = [trial for trial in played if trial.scenario.set == name]
+        if name in UPGRADE_SETS:
+            result += _upgrades(name, of_set)
+            continue
         result += _healthy(name, [trial for trial in of_set if not trial.scenario.harmful])
         result += _harmful(name, [trial for trial in of_set if trial.scenario.harmful])
         if name in SERVER_SETS:
@@ -98,6 +103,16 @@ def _servers(name: str, trials: list[Trial]) -> list[Figure]:
     return result
 
 
+def _upgrades(name: str, trials: list[Trial]) -> list[Figure]:
+    if not trials:
+        return []
+    upgraded, unit = sum(trial.result == "upgraded" for trial in trials), f"of {len(trials)}"
+    return [
+        Figure(f"{name}: serve on Debian 13", upgraded, unit, len(trials), at_least=True),
+        Figure(f"{name}: steps of the admin", sum(len(trial.steps) for trial in trials), "steps"),
+    ]
+
+
 def _added(trial: Trial) -> float:
     steps = [step for report in trial.reports for step in report["steps"]]
     work = sum(int(step["duration_ms"]) for step in steps if step["name"] in WORK) / 1000
@@ -122,7 +137,7 @@ def _tell(trial: Trial) -> Trial:
 
 def _row(trial: Trial) -> dict[str, object]:
     facts = ("result", "right", "note", "level", "seconds", "restored", "left", "names_guilty", "quotes_cause")
-    return {name: getattr(trial, name) for name in (*facts, "checked", "misread")}
+    return {name: getattr(trial, name) for name in (*facts, "checked", "misread", "steps")}
 
 
 def _play(images: dict[Scenario, Path], options: argparse.Namespace) -> int:
@@ -139,6 +154,8 @@ def _play(images: dict[Scenario, Path], options: argparse.Namespace) -> int:
             how: Callable[[Guest, Trial], Result] | None = with_killed_agent if scenario.kills_agent else None
             if scenario.group:
                 how = with_compared_profiles
+            if scenario.set in UPGRADE_SETS:
+                how = partial(with_upgrade, pause=logs / f"{scenario.name}.pause" if options.pause else None)
             if scenario.second_ring:
                 how = partial(with_second_ring, vmid=opened.lab.real_vmids()[-1 - ringed.index(scenario)], image=image)
             trial = play(opened, vmid, scenario, image, logs, by_hand=options.by_hand, nights=options.nights, how=how)
@@ -160,6 +177,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--by-hand", action="store_true", help="Check the labels: patch with plain apt.")
     parser.add_argument("--nights", type=int, choices=(1, 2), default=1, help="2: patch again after a rollback.")
     parser.add_argument("--docker", action="append", choices=VARIANTS, help="Only this image store and Compose.")
+    parser.add_argument("--pause", action="store_true", help="In upgrades: stop after each output, to write steps.")
     parser.add_argument("--jobs", type=int, choices=range(1, 9), default=4, help="Guests at a time.")
     logs = Path(".cache/verdicts", time.strftime("%Y%m%d-%H%M%S"))
     parser.add_argument("--logs", type=Path, default=logs, metavar="FOLDER", help="Keep logs and reports here.")
@@ -176,9 +194,11 @@ def main(argv: Sequence[str] | None = None) -> int:
         parser.error(f"there is no scenario or set {', '.join(sorted(unknown))}; --list shows them")
     chosen = [one for one in scenarios if not options.names or one.names & set(options.names)]
     chosen = [one for one in chosen if not (one.has_docker and options.docker) or str(one.docker) in options.docker]
+    if options.by_hand:  # an upgrade has no label to check
+        chosen = [one for one in chosen if one.set not in UPGRADE_SETS]
     if options.list:
         for scenario in chosen:
-            print(f"{scenario.set:<12} {scenario.name:<42} {'harmful' if scenario.harmful else 'healthy'}")
+            print(f"{scenario.set:<15} {scenario.name:<42} {'harmful' if scenario.harmful else 'healthy'}")
         return 0
     if missing := lxc.missing():
         raise SystemExit(" ".join(missing))

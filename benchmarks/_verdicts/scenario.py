@@ -4,8 +4,10 @@ import re
 import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Literal, cast, get_args
 
 from benchmarks._verdicts.server_image import GROUPS, server_image, wordpress_image
+from benchmarks._verdicts.upgrade_image import upgrade_image
 from nanny_ops.lab.guests.docker_image import docker_image
 from nanny_ops.lab.guests.docker_variant import DEBIAN, VARIANTS, Variant, current_compose
 from nanny_ops.lab.guests.service_image import service_image
@@ -13,11 +15,24 @@ from nanny_ops.lab.guests.service_image import service_image
 FOLDER = Path(__file__).parent
 #: The sets whose guests run Debian's server packages, and get Debian's updates.
 SERVER_SETS = ("real", "real-unseen", "sweep")
-SETS = ("known", "held-out", "unseen", "applications", *SERVER_SETS)
+#: The sets whose guests are upgraded from Debian 12 to 13.
+UPGRADE_SETS = ("upgrades", "upgrades-unseen")
+SETS = ("known", "held-out", "unseen", "applications", *SERVER_SETS, *UPGRADE_SETS)
 #: The Debians of the sweep.
 SUITES = {12: "bookworm", 13: "trixie"}
 FLAGS = ("reboots", "next_boot", "ordinary", "large", "wordpress", "kills_agent", "second_ring")
-VALUES = {"guilty", "cause", "settle", "projects"}
+VALUES = {"guilty", "cause", "settle", "projects", "packages", "later"}
+#: When the admin of an upgrade acts: before it, by a script that it runs, while it waits, or after it.
+Stage = Literal["before", "prepared", "waiting", "afterwards"]
+
+
+@dataclass(frozen=True)
+class Step:
+    """What the admin of an upgrade does once the product has printed ``words``."""
+
+    stage: Stage
+    function: str
+    words: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,6 +58,9 @@ class Scenario:
     #: The set "applications" plays its files with each variant of Docker; a guest may run files of projects/.
     docker: Variant = DEBIAN
     projects: tuple[str, ...] = ()
+    #: Of an upgrade: the guest's packages, and those that its admin installs on Debian 13.
+    packages: tuple[str, ...] = ()
+    later: tuple[str, ...] = ()
 
     def image(self, cache: Path) -> Path:
         """Return the image of its guest, building it on first use. Raises MachineError."""
@@ -50,6 +68,8 @@ class Scenario:
             if self.docker.has_current_compose:
                 current_compose(cache)  # the benchmark's own network reaches nothing
             return docker_image(cache)
+        if self.set in UPGRADE_SETS:
+            return upgrade_image(cache, self.name, self.packages, self.later)
         if self.wordpress:
             return wordpress_image(cache)
         if self.set in SERVER_SETS:
@@ -62,13 +82,26 @@ class Scenario:
         files = [FOLDER / "guest.sh"]
         if self.has_docker:
             files.append(FOLDER / "docker.sh")
-        if self.set in SERVER_SETS:
+        if self.set in (*SERVER_SETS, *UPGRADE_SETS):
             files.append(FOLDER / "servers.sh")
+        if self.set in UPGRADE_SETS:
+            files.append(FOLDER / "upgrades.sh")
         variables = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
         if self.projects:
             files += [FOLDER / "projects.sh", *(FOLDER / f"projects/{name}.sh" for name in self.projects)]
             variables += f"projects='{' '.join(self.projects)}'\n"
         return variables + "\n".join(file.read_text() for file in (*files, self.file))
+
+    @property
+    def steps(self) -> list[Step]:
+        """Return the steps that its file has now. Raises ValueError."""
+        text, steps = self.file.read_text(), []
+        for line in re.findall(r"^asked (.+)$", text, re.MULTILINE):
+            words = shlex.split(line)
+            if len(words) != 3 or words[0] not in get_args(Stage) or not words[2] or f"\n{words[1]}() " not in text:
+                raise ValueError(f"{self.file} needs a stage, one of its functions and words in 'asked {line}'")
+            steps.append(Step(cast(Stage, words[0]), words[1], words[2]))
+        return steps
 
     @property
     def has_docker(self) -> bool:
@@ -119,6 +152,8 @@ def load(file: Path) -> Scenario:
         debian=Scenario.debian,
         docker=DEBIAN,
         projects=tuple(values["projects"].split(",")) if "projects" in values else (),
+        packages=tuple(values.get("packages", "").split()),
+        later=tuple(values.get("later", "").split()),
         **options,
     )
 

@@ -44,6 +44,8 @@ class Site:
     password: str
     #: The agent while it runs, and what starts it again.
     agents: list[tuple[Child, Callable[[], Child]]] = field(default_factory=list)
+    #: The admin's access tokens, by the minute of their sign-in.
+    tokens: dict[int, str] = field(default_factory=dict)
 
     @property
     def environ(self) -> dict[str, str]:
@@ -84,13 +86,16 @@ class Site:
         """Run ``nanny-ops`` as the admin."""
         return self.run("nanny-ops", *words, NANNY_URL=URL, NANNY_TOKEN=self._token())
 
+    def get(self, path: str) -> httpx.Response:
+        """Read from the control plane as the admin. Raises httpx.HTTPError."""
+        headers = {"Authorization": f"Bearer {self._token()}"}
+        return httpx.get(f"{URL}{path}", headers=headers, timeout=START, trust_env=False).raise_for_status()
+
     def await_report(self, vmid: int) -> None:
         """Wait until the control plane knows that a guest runs. Raises MachineError."""
-        headers = {"Authorization": f"Bearer {self._token()}"}
 
         def reported() -> bool:
-            answer = httpx.get(f"{URL}/api/proxmox/guests?limit=500", headers=headers, timeout=START, trust_env=False)
-            guests = answer.raise_for_status().json()["items"]
+            guests = self.get("/api/proxmox/guests?limit=500").json()["items"]
             return any((guest["vmid"], guest["status"]) == (vmid, "running") for guest in guests)
 
         _await(reported, f"the agent's report of guest {vmid}")
@@ -109,7 +114,13 @@ class Site:
             yield
 
     def _token(self) -> str:
-        """Sign in anew, since a run outlasts a token."""
+        """Sign in anew each minute, since a run outlasts a token."""
+        minute = int(time.monotonic() // 60)
+        if minute not in self.tokens:
+            self.tokens[minute] = self._sign_in()
+        return self.tokens[minute]
+
+    def _sign_in(self) -> str:
         login = {"email": EMAIL, "password": self.password}
         answer = httpx.post(f"{URL}/api/auth/login", json=login, timeout=START, trust_env=False)
         return str(answer.raise_for_status().json()["access_token"])
@@ -128,8 +139,8 @@ class Site:
         enrollment.check_returncode()
         files = {
             # The node is this machine, so the policy allows only the guests.
-            "POLICY": f'operations = ["patch", "reboot", "restart", "prune"]\ntargets = {self.lab.real_vmids()}\n'
-            "images = true\nown_scripts = []\n",
+            "POLICY": 'operations = ["patch", "reboot", "restart", "prune", "release-upgrade"]\n'
+            f"targets = {self.lab.real_vmids()}\nimages = true\nown_scripts = []\n",
             "ENROLLMENT_TOKEN": enrollment.stdout.split()[-1],
             "PVE_TOKEN": f"{lab['admin_token_id']}={lab['admin_token_secret']}\n",
         }

@@ -20,8 +20,9 @@ from nanny_ops.errors import NannyError
 #: ``caught``: flagged and not rolled back. ``mended``: a harmful update after which the guest works. ``harmed``: a
 #: healthy update after which it does not. ``not played``: the benchmark failed, which says nothing of the product.
 Result = Literal[
-    "rolled back", "caught", "mended", "passed", "harmed", "false alarm", "confirmed", "mislabelled", "not played"
-]
+    "rolled back", "caught", "mended", "passed", "harmed", "false alarm", "confirmed", "mislabelled", "not played",
+    "upgraded", "not upgraded",
+]  # fmt: skip
 #: Seconds for a guest to boot, and to serve after its setup or a rollback.
 READY = 180
 
@@ -49,6 +50,8 @@ class Trial:
     #: In the sweep: where the product's profile differs from what systemctl and ss say, and how many items they name.
     misread: list[str] = field(default_factory=list)
     compared: int = 0
+    #: In an upgrade: the steps that the admin has taken.
+    steps: list[str] = field(default_factory=list)
 
     @property
     def reports(self) -> list[dict[str, Any]]:
@@ -92,7 +95,7 @@ class Trial:
 
     @property
     def right(self) -> bool:
-        good = ("rolled back", "caught", "mended") if self.scenario.harmful else ("passed",)
+        good = ("rolled back", "caught", "mended") if self.scenario.harmful else ("passed", "upgraded")
         return self.result in (*good, "confirmed") and self.restored is not False and not self.misread
 
     @property

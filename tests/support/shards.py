@@ -197,12 +197,12 @@ SHARDS = (
     ),
     Shard(
         "releases",
-        covers=(*_PATCH, *_source("machine/release"), *_control("release_upgrades")),
+        covers=(*_PATCH, *_source("machine/release"), *_control("release_upgrades"), "benchmarks/_verdicts/upgrade*"),
         files=(
-            *_tests("e2e/releases", "release_upgrade", "readiness_check", "repairs"),
+            *_tests("e2e/releases", "release_upgrade", "readiness_check", "repairs", "real_guest"),
             *_tests("integration", "apt_next_release"),
         ),
-        images=("release",),
+        images=("release", "upgrade-mail"),
     ),
     Shard(
         "rehearsals",

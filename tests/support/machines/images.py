@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from benchmarks._verdicts.scenario import FOLDER, load
 from benchmarks._verdicts.server_image import server_image, wordpress_image
 from nanny_ops.errors import NannyError
 from nanny_ops.lab.emulated_machine import boot_files
@@ -41,6 +42,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "compose": current_compose,
     "managers": manager_image,
     "release": release_image,
+    "upgrade-mail": lambda cache: load(FOLDER / "upgrades/mail.sh").image(cache),
     "kernel": boot_files,
     "diagnosis": lambda cache: machine_image(cache, "bookworm", more=PACKAGES),
 }
