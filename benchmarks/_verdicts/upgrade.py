@@ -75,6 +75,15 @@ class Admin:
                 raise StuckError("the upgrade was not continued")
         return self.types("patch", "show", order)
 
+    def check(self) -> None:
+        """Raise StuckError unless the guest has arrived, and the product has asked for each step."""
+        if self.trial.answer["outcome"] != "ok" or not self.guest.does("is_debian_13"):
+            raise StuckError("it lacks Debian 13")
+        if not (self.guest.does("works") or self.guest.does(f"within {READY} works")):
+            raise StuckError("it has Debian 13, but does not serve its data")
+        if unasked := self.open_steps():
+            raise StuckError(f"the product never printed '{unasked[0].words}'")
+
     def _waits(self, order: str) -> bool:
         """Wait until the order ends or waits for the admin, and return whether it is the latter."""
         deadline = time.monotonic() + DEADLINE
@@ -104,21 +113,10 @@ def with_upgrade(guest: Guest, trial: Trial, pause: Path | None = None) -> Resul
     try:
         admin.follow(admin.upgrade(admin.prepare()), "afterwards")
         trial.note = f"{trial.answer['outcome']}, {trial.level}: {trial.answer['reason']}"
-        _check(admin)
+        admin.check()
     except StuckError as error:
         trial.note = f"{error}; {trial.note}".removesuffix("; ")
         return "not upgraded"
     finally:
         trial.seconds = time.monotonic() - began
     return "upgraded"
-
-
-def _check(admin: Admin) -> None:
-    """Raises StuckError unless the guest has arrived, and the product has asked for each step."""
-    guest = admin.guest
-    if admin.trial.answer["outcome"] != "ok" or not guest.does("is_debian_13"):
-        raise StuckError("it lacks Debian 13")
-    if not (guest.does("works") or guest.does(f"within {READY} works")):
-        raise StuckError("it has Debian 13, but does not serve its data")
-    if unasked := admin.open_steps():
-        raise StuckError(f"the product never printed '{unasked[0].words}'")
