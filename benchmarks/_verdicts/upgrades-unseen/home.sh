@@ -10,12 +10,13 @@ setup() {
     printf '%s\n' "VirtualHost \"$NAME\"" "Component \"rooms.$NAME\" \"muc\"" 'modules_enabled = { "muc_mam" }' |
         write /etc/prosody/conf.d/home.cfg.lua
     prosodyctl register anna $NAME $PASSWORD
+    install -d -o radicale -g radicale -m 750 /var/lib/radicale/collections
     start radicale
     systemctl restart mosquitto radicale prosody
     within 60 mosquitto_pub -u anna -P $PASSWORD -t home/heating -r -q 1 -m 'Kept at 19'
-    within 120 calendar '' --request MKCALENDAR
+    within 60 calendar '' --request MKCALENDAR
     add_event Dentist
-    within 120 chat set '<note xmlns="home">Buy milk</note>'
+    within 60 chat set '<note xmlns="home">Buy milk</note>'
 }
 calendar() { ask --fail --user "anna:$PASSWORD" "http://$address:5232/anna/family/$1" "${@:2}"; }
 add_event() {

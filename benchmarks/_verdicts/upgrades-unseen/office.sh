@@ -1,5 +1,5 @@
 # The server of a small office: OpenLDAP with TLS, a share of Samba, and SSH with the usual hardening.
-labels healthy packages='slapd ldap-utils samba smbclient openssh-server'
+labels healthy packages='slapd ldap-utils samba samba-vfs-modules smbclient openssh-server'
 setup() {
     certificate /etc/ssl/site $NAME
     chown openldap /etc/ssl/site.key

@@ -14,6 +14,7 @@ setup() {
     printf '%s\n' 'auth_param basic program /usr/lib/squid/basic_ncsa_auth /etc/squid/passwords' 'acl staff proxy_auth REQUIRED' \
         'http_access allow staff' 'cache_dir ufs /var/spool/squid 100 4 4' "dns_nameservers $address" 'dns_v4_first on' \
         'shutdown_lifetime 2 seconds' | write /etc/squid/conf.d/site.conf
+    rm /etc/unbound/unbound.conf.d/root-auto-trust-anchor-file.conf # it has no way to the root
     serve_unbound
     systemctl restart lighttpd haproxy unbound squid
 }
