@@ -35,12 +35,10 @@ syslog_serves() { local line; line=$(word); logger --tcp --server "$address" --p
 asked prepared configure_dovecot 'configuration for 2.4'
 configure_dovecot() {
     local new
-    for new in /etc/dovecot/{,conf.d/}*.{ucf,dpkg}-{dist,new}; do
-        if [ -e "$new" ]; then mv "$new" "${new%.*}"; fi
-    done
+    find /etc/dovecot -name '*.ucf-dist' -o -name '*.dpkg-dist' | while read -r new; do mv "$new" "${new%.*}"; done
     {
         printf '%s\n' 'mail_driver = maildir' 'mail_path = ~/Maildir' 'mail_inbox_path = ~/Maildir' 'auth_username_format = %{user | username | lower}' \
             'ssl_server_cert_file = /etc/ssl/site.crt' 'ssl_server_key_file = /etc/ssl/site.key'
         sockets_for_postfix
-    } | write /etc/dovecot/conf.d/99-site.conf
+    } | write /etc/dovecot/conf.d/99-local.conf
 }

@@ -17,7 +17,10 @@ def application(request, respond):
     respond("200 OK", [("Content-Type", "text/html")])
     return [page.encode()]
 END
-    make_environment
+    printf '%s\n' '[global]' 'no-index = true' 'find-links = /srv/wheels' >/etc/pip.conf
+    make_wheel
+    python3 -m venv /opt/shop/venv
+    /opt/shop/venv/bin/pip install modules
     useradd --system shop
     own_unit shop.service '[Unit]' After=postgresql.service '[Install]' WantedBy=multi-user.target '[Service]' User=shop Restart=on-failure \
         WorkingDirectory=/opt/shop 'ExecStart=/opt/shop/venv/bin/python -m gunicorn --bind 127.0.0.1:8000 shop'
@@ -29,23 +32,35 @@ END
     systemctl restart nginx redis-server
     printf '%s\n' 'set basket teapot' save | REDISCLI_AUTH=$PASSWORD redis-cli
 }
-# pip has no network here, so the modules are copied from Debian's packages.
-make_environment() {
-    local module
-    python3 -m venv --without-pip --clear /opt/shop/venv
-    for module in /usr/lib/python3/dist-packages/{gunicorn,psycopg2,packaging,pkg_resources}; do
-        if [ -d "$module" ]; then cp -RL "$module" /opt/shop/venv/lib/python3.*/site-packages; fi
+# The guest has no network. In place of PyPI, a wheel has Debian's copies of the modules for the present Python.
+make_wheel() {
+    local module info=/tmp/modules-1.dist-info folders=()
+    printf '%s\n' 'Metadata-Version: 2.1' 'Name: modules' 'Version: 1' | write $info/METADATA
+    printf '%s\n' 'Wheel-Version: 1.0' 'Root-Is-Purelib: true' 'Tag: py3-none-any' | write $info/WHEEL
+    touch $info/RECORD
+    for module in /usr/lib/python3/dist-packages/{gunicorn,psycopg2,packaging}; do
+        if [ -d "$module" ]; then folders+=("$module"); fi
     done
+    mkdir -p /srv/wheels
+    python3 -m zipfile --create /srv/wheels/modules-1-py3-none-any.whl $info "${folders[@]}"
 }
 as_shop() { PGPASSWORD=$PASSWORD psql --host 127.0.0.1 --user shop --no-align --tuples-only --command "$1"; }
 shop_serves() { local item; item=$(word); shows "$item follows kettle" trusted "https://$NAME/?$item"; }
 database_serves() { shows kettle as_shop 'SELECT item FROM orders'; }
 cache_serves() { REDISCLI_AUTH=$PASSWORD shows teapot redis-cli getset basket teapot; }
 
-asked prepared make_environment 'lose their modules: /opt/shop/venv'
-asked afterwards upgrade_cluster "install postgresql-17 and run 'pg_upgradecluster 15 main'"
+asked before note_modules "Run '/opt/shop/venv/bin/pip freeze >/opt/shop/venv/modules.txt' now"
+note_modules() { /opt/shop/venv/bin/pip freeze >/opt/shop/venv/modules.txt; }
+asked prepared renew_environment "'python3 -m venv --upgrade /opt/shop/venv' and '/opt/shop/venv/bin/pip install -r"
+renew_environment() {
+    make_wheel
+    python3 -m venv --upgrade /opt/shop/venv
+    /opt/shop/venv/bin/pip install -r /opt/shop/venv/modules.txt
+}
+asked afterwards upgrade_cluster "'apt-get install postgresql-17' and 'pg_upgradecluster 15 main'"
 upgrade_cluster() {
     apt-get -qy install postgresql-17
+    if [ -d /etc/postgresql/17/main ]; then pg_dropcluster --stop 17 main; fi
     pg_upgradecluster 15 main
     shows 'PostgreSQL 17' as_shop 'SELECT version()'
 }
