@@ -23,5 +23,7 @@ database_serves() {
 dump_serves() { /usr/local/sbin/save-blog && grep -q 'The beans are up' /var/backups/blog.sql; }
 cache_serves() { printf 'set note 0 0 2\r\nhi\r\nget note\r\nquit\r\n' | shows 'VALUE note' ask telnet://127.0.0.1:11211; }
 
-asked before dump_databases 'Dump the databases first'
-dump_databases() { mariadb-dump --all-databases >/root/all.sql; }
+asked before dump_databases "Run 'mariadb-dump --all-databases >/var/backups/mariadb.sql' first"
+dump_databases() { mariadb-dump --all-databases >/var/backups/mariadb.sql; }
+asked afterwards update_schema 'open /wp-admin/upgrade.php'
+update_schema() { ask --fail --max-time 300 --output /dev/null "http://$address/wp-admin/upgrade.php?step=1"; }

@@ -22,5 +22,9 @@ name_any_php() {
     sed -i 's/php8.2-fpm.sock/php-fpm.sock/' /etc/nginx/sites-enabled/site
     systemctl reload nginx
 }
-asked prepared update_schema 'maintenance/run.php update'
+asked before keep_apache_out "'Package: apache2', 'Pin: version *' and 'Pin-Priority: -1'"
+keep_apache_out() { printf '%s\n' 'Package: apache2' 'Pin: version *' 'Pin-Priority: -1' >/etc/apt/preferences.d/no-apache2; }
+asked before dump_database 'Dump its database first'
+dump_database() { cp -a /var/lib/wiki /var/backups; }
+asked afterwards update_schema "run 'runuser -u www-data -- php /usr/share/mediawiki/maintenance/run.php update --quick'"
 update_schema() { runuser -u www-data -- php /usr/share/mediawiki/maintenance/run.php update --quick; }
