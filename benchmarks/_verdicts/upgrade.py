@@ -62,7 +62,9 @@ class Admin:
 
     def upgrade(self, command: list[str]) -> str:
         """Order the upgrade, repair the guest whenever it waits, and return the printed result."""
-        order = self.types(*command, "--wait-for-repair", "4h", "--yes", "--no-wait").partition(" ")[0]
+        if self.pause or any(step.stage == "waiting" for step in self.open_steps()):
+            command = [*command, "--wait-for-repair", "4h"]
+        order = self.types(*command, "--yes", "--no-wait").partition(" ")[0]
         if self.trial.exit_code:
             raise StuckError("the upgrade was not ordered")
         while self._waits(order):
