@@ -25,3 +25,15 @@ directory_serves() {
 }
 share_serves() { smb_works && PASSWD=$PASSWORD timeout 30 smbclient "//$address/share" --user anna --command "put /etc/hostname $(word)"; }
 ssh_serves() { ssh_works; }
+
+asked before drop_dsa "site.conf line 7: Bad key types '+ssh-rsa,ssh-dss'"
+drop_dsa() {
+    sed -i 's/,ssh-dss//' /etc/ssh/sshd_config.d/site.conf
+    systemctl reload ssh
+}
+asked before keep_controller_out "'Package: samba-ad-dc', 'Pin: version *' and 'Pin-Priority: -1'"
+keep_controller_out() { printf '%s\n' 'Package: samba-ad-dc' 'Pin: version *' 'Pin-Priority: -1' >/etc/apt/preferences.d/no-samba-ad-dc; }
+asked before remove_ciphers 'Remove TLSCipherSuite or olcTLSCipherSuite first'
+remove_ciphers() { printf '%s\n' 'dn: cn=config' 'delete: olcTLSCipherSuite' | ldapmodify -Y EXTERNAL -H ldapi:///; }
+asked afterwards set_ciphers "set it in OpenSSL's words after the upgrade"
+set_ciphers() { printf '%s\n' 'dn: cn=config' 'add: olcTLSCipherSuite' 'olcTLSCipherSuite: HIGH:!aNULL' | ldapmodify -Y EXTERNAL -H ldapi:///; }

@@ -22,7 +22,7 @@ sockets_for_postfix() {
         printf '%s\n' "service ${socket%:*} {" "unix_listener /var/spool/postfix/private/${socket#*:} {" 'user = postfix' 'mode = 0600' '}' '}'
     done
 }
-has_arrived() { within 30 grep -rq "$1" /home/anna/Maildir; }
+has_arrived() { within 30 grep -rq "$1" ~anna/Maildir; }
 mailbox_serves() { shows 'Kept since Debian 12' trusted "imaps://$NAME/INBOX;MAILINDEX=1" --user "anna:$PASSWORD"; }
 delivery_serves() { local subject; subject=$(word); send_mail "$subject" && has_arrived "$subject"; }
 submission_serves() {
