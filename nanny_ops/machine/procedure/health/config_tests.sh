@@ -10,7 +10,7 @@ test_configuration() { # unit, its program if that is known
         lighttpd) tried "$1" lighttpd -t -f /etc/lighttpd/lighttpd.conf ;;
         ssh | sshd) tried "$1" sshd -t ;;
         php*-fpm*) case ${2:-} in /usr/*/php-fpm*) tried "$1" "$2" -t ;; esac ;;
-        haproxy) tried "$1" haproxy -c -q -f /etc/haproxy/haproxy.cfg ;;
+        haproxy) tried "$1" haproxy -c -f /etc/haproxy/haproxy.cfg ;; # with -q it would not say what is wrong
         named | bind9) tried "$1" named-checkconf ;;
         unbound) tried "$1" unbound-checkconf ;;
         dovecot) tried "$1" doveconf -n ;;
