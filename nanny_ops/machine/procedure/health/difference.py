@@ -28,6 +28,19 @@ from nanny_ops.machine.procedure.health.unit import SUPERVISED
 #: Services whose listeners belong to the jobs and logins that they run.
 _RUNNERS = ("", "cron.service", "crond.service", "cronie.service", "atd.service", "rc-local.service")
 _LISTENERS = ("port", "socket")
+#: Dovecot 2.3 opens these whatever its configuration says. 2.4 has no director, replicator or old statistics.
+_RETIRED = frozenset(
+    f"/run/dovecot/{name}"
+    for name in (
+        "director-admin",
+        "director-userdb",
+        "ipc",
+        "login/ipc-proxy",
+        "old-stats",
+        "replication-notify",
+        "replicator",
+    )
+)
 
 
 def find(course: Course, now: Look, unsteady: Collection[tuple[str, str]]) -> list[Finding]:
@@ -140,6 +153,8 @@ class _Listeners:
             return note(item, "gone", "is closed; it belonged to a job or a login")
         if item.unit and not self._was_restarted(item.unit):
             return Finding(change, "weak", RETRYING)  # it may open and close that by itself
+        if item.name in _RETIRED:
+            return note(item, "gone", "is closed, since Dovecot 2.4 no longer has it")
         if self._has_moved(item) and not is_public and change.how == "gone":
             if self.is_proved:
                 return note(item, "replaced", change.predicate)

@@ -51,6 +51,15 @@ def test_only_an_answer_that_has_become_worse_counts(before, after, result: str)
     assert watch(server(steps=before, **OLD), lambda at: server(at, steps=after))[0] == result
 
 
+@pytest.mark.parametrize(
+    ("path", "result"), [("/run/dovecot/replicator", "healthy"), ("/var/spool/postfix/private/auth", "degraded")]
+)
+def test_a_closed_socket_counts_unless_the_new_version_has_none(path: str, result: str) -> None:
+    before = server(**OLD)
+    rows = [*before.profile_rows[:-1], f"socket {path} - dovecot app.service", "end a"]
+    assert watch(replace(before, profile_rows=rows), server)[0] == result
+
+
 def test_a_server_may_refuse_for_a_minute_after_its_restart() -> None:
     def guest(at: float) -> Look:
         return server(at, steps={"greets": GOOD if at > 60 else Outcome("it refuses", "-LOADING")})
