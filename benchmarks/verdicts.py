@@ -106,9 +106,10 @@ def _servers(name: str, trials: list[Trial]) -> list[Figure]:
 def _upgrades(name: str, trials: list[Trial]) -> list[Figure]:
     if not trials:
         return []
-    upgraded, unit = sum(trial.result == "upgraded" for trial in trials), f"of {len(trials)}"
+    upgraded = [trial for trial in trials if trial.result == "upgraded"]
     return [
-        Figure(f"{name}: serve on Debian 13", upgraded, unit, len(trials), at_least=True),
+        Figure(f"{name}: serve on Debian 13", len(upgraded), f"of {len(trials)}", len(trials), at_least=True),
+        Figure(f"{name}: falsely flagged", sum(trial.flagged for trial in upgraded), f"of {len(upgraded)}"),
         Figure(f"{name}: steps of the admin", sum(len(trial.steps) for trial in trials), "steps"),
     ]
 

@@ -77,7 +77,8 @@ def test_a_guest_that_does_not_arrive_misses_the_budget_of_its_set() -> None:
     guests = [one for one in load_all() if one.set in UPGRADE_SETS]
     assert all(one.packages for one in guests)
     assert any([one.steps for one in guests])
-    trials = [Trial(one, "not upgraded" if one.name == "mail" else "upgraded") for one in guests]
+    answer = {"outcome": "ok"}
+    trials = [Trial(one, "not upgraded" if one.name == "mail" else "upgraded", answer=answer) for one in guests]
     found = {figure.name: (figure.value, figure.within) for figure in figures(trials)}
     assert found["upgrades: serve on Debian 13"] == (4, False)
     assert found["upgrades-unseen: serve on Debian 13"] == (3, True)

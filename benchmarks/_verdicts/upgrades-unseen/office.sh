@@ -35,5 +35,3 @@ asked before keep_controller_out "'Package: samba-ad-dc', 'Pin: version *' and '
 keep_controller_out() { printf '%s\n' 'Package: samba-ad-dc' 'Pin: version *' 'Pin-Priority: -1' >/etc/apt/preferences.d/no-samba-ad-dc; }
 asked before remove_ciphers 'Remove TLSCipherSuite or olcTLSCipherSuite first'
 remove_ciphers() { printf '%s\n' 'dn: cn=config' 'delete: olcTLSCipherSuite' | ldapmodify -Y EXTERNAL -H ldapi:///; }
-asked afterwards set_ciphers "set it in OpenSSL's words after the upgrade"
-set_ciphers() { printf '%s\n' 'dn: cn=config' 'add: olcTLSCipherSuite' 'olcTLSCipherSuite: HIGH:!aNULL' | ldapmodify -Y EXTERNAL -H ldapi:///; }
