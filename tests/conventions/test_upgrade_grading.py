@@ -76,7 +76,7 @@ def test_wrong_steps_are_refused(tmp_path: Path, line: str) -> None:
 def test_a_guest_that_does_not_arrive_misses_the_budget_of_its_set() -> None:
     guests = [one for one in load_all() if one.set in UPGRADE_SETS]
     assert all(one.packages for one in guests)
-    assert any([one.steps for one in guests])
+    assert sum(len(one.steps) for one in guests) > 0
     answer = {"outcome": "ok"}
     trials = [Trial(one, "not upgraded" if one.name == "mail" else "upgraded", answer=answer) for one in guests]
     found = {figure.name: (figure.value, figure.within) for figure in figures(trials)}

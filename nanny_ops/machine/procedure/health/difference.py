@@ -130,6 +130,8 @@ class _Listeners:
     def weigh(self, change: Change) -> Finding:
         finding, item, course = self._weigh(change), change.item, self.services.course
         is_closed = change.how == "gone" and finding.weight != "note" and self._was_restarted(item.unit)
+        if is_closed and item.name in _RETIRED:
+            return note(item, "gone", "is closed, since Dovecot 2.4 no longer has it")
         if not is_closed or not drawn_ports.may_be_drawn(item, course.before, self.services.now):
             return finding
         if item.unit in course.ports.drawing:
@@ -153,8 +155,6 @@ class _Listeners:
             return note(item, "gone", "is closed; it belonged to a job or a login")
         if item.unit and not self._was_restarted(item.unit):
             return Finding(change, "weak", RETRYING)  # it may open and close that by itself
-        if item.name in _RETIRED:
-            return note(item, "gone", "is closed, since Dovecot 2.4 no longer has it")
         if self._has_moved(item) and not is_public and change.how == "gone":
             if self.is_proved:
                 return note(item, "replaced", change.predicate)
