@@ -80,7 +80,7 @@ class Admin:
     def check(self) -> None:
         """Raise StuckError unless the guest has arrived, and the product has asked for each step."""
         if self.trial.answer["outcome"] != "ok" or not self.guest.does("is_debian_13"):
-            raise StuckError("it lacks Debian 13")
+            raise StuckError("the upgrade has failed, or apt or dpkg has something left to do")
         if not (self.guest.does("works") or self.guest.does(f"within {READY} works")):
             raise StuckError("it has Debian 13, but does not serve its data")
         if unasked := self.open_steps():

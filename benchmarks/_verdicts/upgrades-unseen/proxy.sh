@@ -21,3 +21,14 @@ setup() {
 site_serves() { shows Welcome trusted --location "http://$NAME/"; }
 proxy_serves() { shows Welcome ask --proxy "http://$address:3128" --proxy-user "anna:$PASSWORD" "http://$address:8080/"; }
 resolver_serves() { shows 'has address 192.0.2.80' host -t A www.example.test "$address"; }
+
+asked before move_host_header "Use 'http-check send' directive instead"
+move_host_header() {
+    sed -i "s|^option httpchk .*|option httpchk\nhttp-check send meth GET uri / ver HTTP/1.1 hdr Host $NAME|" /etc/haproxy/haproxy.cfg
+    systemctl restart haproxy
+}
+asked afterwards drop_directive 'dns_v4_first : Remove this line'
+drop_directive() {
+    sed -i /dns_v4_first/d /etc/squid/conf.d/site.conf
+    systemctl restart squid
+}
