@@ -29,7 +29,7 @@ _ERROR = re.compile(
     r"|unauthori[sz]ed|unavailable|unreachable|undefined|illegal|incorrect|corrupt|expired|exceed|too (?:many|large)"
     r"|no (?:matching|space|permission)|not (?:permitted|allowed|supported|authori[sz]ed|available|valid|exist)"
     r"|incompatible|read-only file system|(?-i:not in [A-Z]))"
-    r"(?!\d|[\w-]*(?:[/_]|\.\w|[=:] ?(?:0|null|nil|none|false)\b))|\[E\]|\bOOM\b"
+    r"(?!\d|[\w-]*(?:[/_]|\.\w|[=:] ?(?:0|null|nil|none|false)\b))|\[E\]|\bOOM\b|(?-i:\[ALERT\])"
 )
 #: A reason, as opposed to the mere report of a failure.
 _REASON = re.compile(
@@ -45,6 +45,7 @@ _EMPTY = re.compile(
     r"|repeated too quickly|failed to boot|\baborting\W*$|test failed$|Action '.*' failed|log may have more|AH00558"
     r"|^see .* for details|during handling of|the above exception|\b0 (?:errors|fail)|favicon\.ico|robots\.txt"
     r"|^(?:Start|Stopp)(?:ed|ing) \S+\.service(?: - |\.*$)|^\*{3} FATAL CONFIG FILE ERROR"
+    r"|(?:Fatal errors|Error\(s\)) found in configuration"
 )
 #: What stray visitors cause too, so that it is at most a warning.
 _STRAY = re.compile(

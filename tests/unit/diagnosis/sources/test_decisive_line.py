@@ -139,3 +139,20 @@ def test_a_refusal_without_the_word_error_counts() -> None:
 def test_the_reason_at_the_end_of_a_long_line_reaches_the_answer() -> None:
     [line] = parsed([f"A87: {'delays=0.02/0.1/0.13/0, ' * 10}status=deferred (no mechanism available)"])
     assert printable(shortened(line, MAX_TEXT).text).endswith("status=deferred (no mechanism available)")
+
+
+def test_the_setting_that_haproxy_rejects_is_quoted_and_not_its_summary() -> None:
+    cause = (
+        "[ALERT]    (116) : config : parsing [/etc/haproxy/haproxy.cfg:42] : 'option httpchk' : hiding headers or body "
+        "at the end of the version string is unsupported.Use 'http-check send' directive instead.."
+    )
+    journal = [
+        "[NOTICE]   (116) : haproxy version is 3.0.11-1+deb13u6",
+        "[NOTICE]   (116) : path to executable is /usr/sbin/haproxy",
+        cause,
+        "[ALERT]    (116) : config : Error(s) found in configuration file : /etc/haproxy/haproxy.cfg",
+        "[ALERT]    (116) : config : Fatal errors found in configuration.",
+        "haproxy.service: Main process exited, code=exited, status=1/FAILURE",
+        "haproxy.service: Failed with result 'exit-code'.",
+    ]
+    assert since_change([], journal) == cause
