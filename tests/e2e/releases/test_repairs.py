@@ -52,6 +52,7 @@ def guest(site: Site, tmp_path_factory: pytest.TempPathFactory) -> ReleaseGuest:
     made, repository = add_guest(site.lab, site.post.vmid, ANY_PHP), AptRepository(tmp_path_factory.mktemp("apt"))
     repository.add(Deb(PACKAGE, "1"))
     inside = repository.copy_to(site.container(made.vmid).rootfs).directory
+    made.sh("sed -i s/file:/copy:/ /etc/apt/sources.list.d/*")  # apt downloads nothing from file:, and a clone needs it
     made.sh(f"apt-get -q update; apt-get -qy install {PACKAGE}\n{demo_release.REPACK}")
     made.sh("mkdir /etc/dovecot; echo old >/etc/dovecot/dovecot.conf; echo new >/root/dovecot-2.4.conf")
     build(NEXT, inside / "pool/trixie")
