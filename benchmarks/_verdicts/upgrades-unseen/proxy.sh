@@ -27,8 +27,3 @@ move_host_header() {
     sed -i "s|^option httpchk .*|option httpchk\nhttp-check send meth GET uri / ver HTTP/1.1 hdr Host $NAME|" /etc/haproxy/haproxy.cfg
     systemctl restart haproxy
 }
-asked afterwards drop_directive 'dns_v4_first : Remove this line'
-drop_directive() {
-    sed -i /dns_v4_first/d /etc/squid/conf.d/site.conf
-    systemctl restart squid
-}

@@ -28,5 +28,5 @@ asked before dump_database 'Dump its database first'
 dump_database() { cp -a /var/lib/wiki /var/backups; }
 asked afterwards update_schema "run 'runuser -u www-data -- php /usr/share/mediawiki/maintenance/run.php update --quick'"
 update_schema() { runuser -u www-data -- php /usr/share/mediawiki/maintenance/run.php update --quick; }
-asked afterwards upgrade_the_rest 'Upgrade or remove them by hand afterwards'
-upgrade_the_rest() { apt-get -qy dist-upgrade; }
+asked afterwards remove_the_rest 'Upgrade or remove them by hand afterwards'
+remove_the_rest() { apt-get -qy remove libmagic-mgc; }

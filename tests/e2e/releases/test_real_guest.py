@@ -17,3 +17,4 @@ def test_a_mail_server_keeps_its_mail_with_a_prepared_configuration_for_dovecot(
     row = play(tmp_path, "mail", seconds=UPGRADE)["mail"]
     log = (tmp_path / "mail.log").read_text()
     assert (row["result"], row["steps"]) == ("upgraded", ["prepared: configure_dovecot"]), f"{row}\n{log[-6000:]}"
+    assert row["level"] in ("success", "warning"), row
