@@ -8,8 +8,8 @@ from tests.machines.conftest import need_machines
 from tests.support.verdict_scenarios import play
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(1200)]
-HARMFUL = ("fails-after-reboot", "migrates-then-fails")
-HEALTHY = ("order-of-restarts", "renamed-service", "one-shot-and-stopped")
+HARMFUL = ("fails-after-reboot", "migrates-then-fails@classic-debian")
+HEALTHY = ("order-of-restarts", "renamed-service", "one-shot-and-stopped@classic-debian")
 
 
 @pytest.fixture(scope="module")
