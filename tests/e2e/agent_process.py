@@ -22,7 +22,7 @@ from tests.support.processes import TIME_LIMIT
 POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n'
 PROGRAM = Path(sys.executable).parent / "nanny-agent"
 #: Seconds: to register (the device flow is polled every five), to be linked, to end.
-REGISTER, LINK, STOP = 60, 60, 30
+REGISTER = LINK = STOP = TIME_LIMIT
 
 
 @dataclass

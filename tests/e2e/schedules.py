@@ -13,6 +13,7 @@ from typing import Any
 from nanny_ops.agent import spool
 from nanny_ops.protocol.operation import OPEN
 from tests.e2e.site import Post, Site, until
+from tests.support.processes import TIME_LIMIT
 
 RUNS = "var/log/runs"
 #: The script does not end while this file exists.
@@ -29,7 +30,7 @@ echo "end $1" >>/{RUNS}
 printf '[{{"name":"proof-%s","version":"2","old_version":"1","action":"upgrade"}}]\\n' "$1"
 """
 #: Seconds for one operation to reach its end, restarts and waits of both sides included.
-PATIENCE = 120
+PATIENCE = TIME_LIMIT
 #: How often a kill is tried that a busy machine may delay beyond its moment.
 ATTEMPTS = 5
 

@@ -22,9 +22,10 @@ from tests.e2e.agent_process import AgentProcess
 from tests.e2e.cutting_proxy import CuttingProxy
 from tests.integration.control.conftest import make_server, sign_in
 from tests.support.next_version import next_version
+from tests.support.processes import TIME_LIMIT
 
 #: Seconds for one program in a container, and for an operation to reach its end.
-INSIDE, END = 60, 90
+INSIDE = END = TIME_LIMIT
 #: Seconds between two looks: for a moment that passes, and for a state that lasts.
 PAUSE, LONG_PAUSE = 0.1, 0.5
 #: Control planes that start at once: each keeps a core busy for some seconds, and has a deadline.

@@ -27,7 +27,7 @@ from tests.support import nginx, served_app
 from tests.support.tree import ROOT
 from tests.unit.control.conftest import emptied
 
-pytestmark = [pytest.mark.lxc, pytest.mark.postgres, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.lxc, pytest.mark.postgres]
 EXAMPLE = tomllib.loads(re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)[-1])
 PATIENCE, PAUSE = 240, 0.5
 #: It prints more than nginx accepts by default, once the test lets it go on.

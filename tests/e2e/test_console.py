@@ -21,7 +21,7 @@ from tests.integration.control.conftest import PASSWORD
 from tests.support.console import CHECKED, OpenConsole, check_page, crawl, sign_in, violations
 from tests.support.console_demo import Demo, running
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.lxc
 #: Its installation waits for a file, so that a test can look at a patch while it runs.
 GATED = Deb(
     "nanny-demo-web",

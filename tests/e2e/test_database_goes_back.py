@@ -12,7 +12,7 @@ from nanny_ops.machine.run import run
 from tests.e2e.site import Site, until
 from tests.integration.control.conftest import sign_in
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.lxc
 #: It waits for its file, so that the test decides what runs when the database is copied.
 SCRIPT = """#!/bin/sh
 echo patched >>/root/{0}-runs

@@ -19,7 +19,6 @@ SETTINGS = {"NANNY_AGENT_PROXMOX_INTERVAL": "3600", "NANNY_AGENT_METRICS_INTERVA
 
 
 @pytest.mark.repeat
-@pytest.mark.timeout(600)
 def test_another_agent_reports_the_death_of_the_reporter(tmp_path: Path) -> None:
     with Lab(LabPlan(nodes=3, guests=6, real=0), tmp_path, refusal_delay=0) as lab, serve_hook() as hook:
         plane = {"NANNY_SURVEY_HOURS": "0"}

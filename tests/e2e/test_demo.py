@@ -28,7 +28,7 @@ from tests.support import cli_commands
 from tests.support.cli_reading import Printed, call
 from tests.support.tree import ROOT
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.lxc
 #: The whole environment, but nothing that would point the demo at another control plane.
 ENVIRON = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
 DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "48700"]

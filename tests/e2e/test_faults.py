@@ -14,7 +14,7 @@ from nanny_ops.lab.lab import Lab
 from tests.e2e.schedules import SCHEDULES, Scene, play
 from tests.e2e.site import Site
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.lxc
 
 
 @pytest.fixture(scope="module", params=[(1,), pytest.param((2, 3, 4, 5), marks=pytest.mark.repeat)], ids=["1", "2-5"])

@@ -98,7 +98,6 @@ def test_two_agents_report_one_cluster_with_all_guests(site: Site, lab: Lab) -> 
 
 
 @pytest.mark.rows("G0-PX-06")
-@pytest.mark.timeout(240)
 def test_a_migrated_guest_moves_and_a_destroyed_one_is_gone(site: Site, lab: Lab) -> None:
     here, there = (post.agent.node.name for post in site.posts)
     machines = [one for one in lab.cluster.list_guests(kind="qemu") if one.node in {here, there}]

@@ -17,7 +17,7 @@ from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.fakes.model import ModelServer, resolution, serve_model
 from tests.support.processes import TIME_LIMIT
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.lxc
 QUESTION = "No space left on device"
 
 

@@ -14,7 +14,7 @@ from tests.e2e.agent_process import PROGRAM
 from tests.e2e.site import Site
 from tests.e2e.test_investigation import ended, place
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(400)]
+pytestmark = pytest.mark.lxc
 #: Arguments: the address to listen on, and the content type of its page.
 BROKER = r"""
 use IO::Socket::INET;

@@ -16,7 +16,6 @@ STEPS = {"plan", "scan", "check", "evacuate", "confirm", "patch", "reboot", "set
 
 
 @pytest.mark.lxc
-@pytest.mark.timeout(1000)
 @pytest.mark.rows("F13")
 def test_maintenance_killed_at_every_step_repeats_none_and_cleans_up(tmp_path: Path) -> None:
     need_real_containers()  # the same privileges give an agent its namespaces

@@ -15,7 +15,6 @@ HOURLY = {"NANNY_AGENT_PROXMOX_INTERVAL": "3600"}
 
 
 @pytest.mark.lxc
-@pytest.mark.timeout(600)
 def test_moved_guests_are_shown_on_their_new_nodes_at_once(tmp_path: Path) -> None:
     need_real_containers()  # the same privileges give an agent its namespaces
     with (

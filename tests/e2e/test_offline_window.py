@@ -8,9 +8,10 @@ import pytest
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.e2e.site import Site, until
+from tests.support.processes import TIME_LIMIT
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(400)]
-PATIENCE = 120
+pytestmark = pytest.mark.lxc
+PATIENCE = TIME_LIMIT
 #: Seconds until the window opens; the processes are started again with their clocks set to that time.
 AHEAD = 600
 LATER = {"PYTHONPATH": str(Path(__file__).parents[1] / "later_clock"), "CLOCK_AHEAD": str(AHEAD)}

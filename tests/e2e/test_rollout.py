@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.site import PAUSE, Site, until
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.lxc
 SCRIPT = """#!/bin/sh
 [ "$1" = --dry-run ] || echo patched >>/root/rollout-runs
 [ ! -e /root/rollout-fails ] && echo '[]'

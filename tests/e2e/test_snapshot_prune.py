@@ -30,8 +30,6 @@ from tests.e2e.agent_process import keepers
 from tests.e2e.site import LONG_PAUSE, Site, until
 from tests.support.console import OpenConsole, check_page
 
-pytestmark = pytest.mark.timeout(400)
-
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
 LIST = """#!/bin/sh
 echo '[{"name":"app","version":"2"}]'

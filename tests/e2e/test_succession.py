@@ -11,8 +11,6 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from tests.e2e.site import Site, until
 
-pytestmark = pytest.mark.timeout(240)
-
 
 @pytest.fixture
 def lab(tmp_path: Path) -> Iterator[Lab]:

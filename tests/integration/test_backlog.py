@@ -27,9 +27,10 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.state import State
 from nanny_ops.protocol.text.clock import stamp
 from tests.integration.control.guide import LXC, METRICS
+from tests.support.processes import TIME_LIMIT
 
 AGENT = "agent-1"
-START = 30
+START = TIME_LIMIT
 
 
 @dataclass

@@ -36,8 +36,6 @@ from tests.fakes.zfs import Zfs
 from tests.unit.machine.jobs.test_prune_job import ACCESS
 from tests.unit.machine.procedure.stage import Play
 
-pytestmark = pytest.mark.timeout(240)
-
 #: A container on a storage with snapshots, one on a directory, and a virtual machine.
 SNAP, PLAIN, MACHINE = 104, 101, 201
 #: Time passes sixty times as fast where somebody waits for a lock or a task.

@@ -11,8 +11,6 @@ from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts.availability import Availability
 from tests.fakes.simulated_year import HOUR, Year
 
-pytestmark = pytest.mark.timeout(600)
-
 
 @pytest.fixture
 def year(tmp_path: Path) -> Iterator[Year]:

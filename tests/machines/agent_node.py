@@ -10,6 +10,7 @@ from typing import Any
 from nanny_ops.lab.images.apt_repository import MOUNTED_AT, demo_repository, source_lines
 from nanny_ops.lab.images.deb import Deb, build
 from nanny_ops.lab.systemd_machine import SystemdMachine
+from tests.support.processes import TIME_LIMIT
 
 #: Where the image of a container lies in a machine, and where its lab does: in memory, for a layer cannot lie on
 #: another one. After a restart of the machine it is gone.
@@ -19,7 +20,7 @@ CODE = "/srv/code"
 PYTHON = "/opt/nanny-agent/bin/python"
 VMID = 101
 #: Seconds for dpkg, which compiles, and for anything that is waited for.
-INSTALL, PATIENCE = 180.0, 60.0
+INSTALL = PATIENCE = TIME_LIMIT
 
 CREATE = """
 import sys

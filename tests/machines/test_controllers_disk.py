@@ -23,7 +23,7 @@ from tests.machines.playbook import COLLECTIONS, Controller
 from tests.support.machines.tls_proxy import TlsProxy
 from tests.support.tiers import SUITES
 
-pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 #: Written and deleted at once, to see that the search finds what is deleted; and sent to a module that becomes a file.
 DELETED, SENT = b"nsk_" + b"d" * 43, b"nsk_" + b"s" * 43
 LEAKY = """

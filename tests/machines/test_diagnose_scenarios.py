@@ -23,7 +23,6 @@ def check(node: Node, scenario: Scenario) -> None:
 
 
 @pytest.mark.machine
-@pytest.mark.timeout(400)
 def test_the_causes_are_found_in_a_container_and_on_its_node() -> None:
     """One node for all; the service comes first, since a full disk would explain its failure."""
     need_machines()

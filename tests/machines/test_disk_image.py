@@ -7,7 +7,7 @@ import pytest
 from tests.machines.conftest import need_machines
 from tests.machines.disk_image import DiskImage
 
-pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 WRITTEN, NEVER = b"nsk_" + b"w" * 43, b"nsk_" + b"n" * 43
 
 

@@ -33,7 +33,7 @@ from nanny_ops.protocol.probe import Probe
 from tests.support.machines.qemu_ga import AgentRefused, RealInside
 from tests.support.processes import TIME_LIMIT
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.machine
 VMID = 201
 #: Seconds for one job; it takes ten to twenty where nothing else runs.
 LONGEST = 400.0

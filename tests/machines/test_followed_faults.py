@@ -17,7 +17,7 @@ from nanny_ops.protocol.diagnosis import Diagnosis, Scope, StepResults
 from tests.diagnosis_faults.play import Fault, investigate
 from tests.machines.conftest import need_machines
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.machine
 PACKAGES = ("apache2", "cron", "curl", "haproxy", "nginx-light", "php8.2-fpm")
 #: The machine shares this host's CPUs and disks, whose load other probes would rightly report.
 PROBES = (

@@ -27,7 +27,7 @@ from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
 from tests.support.molecule.testbed_plane import serve_plane
 from tests.support.tiers import SUITES
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.machine
 #: Debian -> the Proxmox VE that is based on it, and its privilege for programs in virtual machines.
 RELEASES = {"bookworm": ("8.4", "VM.Monitor"), "trixie": ("9.2", "VM.GuestAgent.Unrestricted")}
 NODES = ("pve1", "pve2")

@@ -9,7 +9,7 @@ from tests.machines.agent_node import PYTHON, AgentNode
 from tests.support.job_contract import PUBLIC, Bench, Gated, JobContract, never_again, outcome, signed, wait
 from tests.support.steps import step
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 #: Carries out each verb from a socket in a fork, which then ends; starting Python for each would cost far more.
 HERE = """
 import os, socketserver, sys

@@ -16,7 +16,7 @@ from tests.machines.conftest import need_machines
 from tests.support.machines.machine_lab import MachineLab
 from tests.support.tiers import SUITES
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 TOKEN = "/etc/nanny-ops/pve-job-token"
 ASK = """
 import sys

@@ -21,12 +21,12 @@ from tests.machines.conftest import need_machines
 from tests.support.built import built_package
 from tests.support.machines.file_tree import differences, of_system
 from tests.support.machines.tls_proxy import TlsProxy
+from tests.support.processes import TIME_LIMIT
 
-# The first test of each Debian may have to make its image.
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 SUITES = ("bookworm", "trixie")
 OLD, NEW = version_of(), "9.0.1"
-WITHIN = 60.0
+WITHIN = TIME_LIMIT
 DISTRIBUTIONS = "import importlib.metadata as m; print(sorted((d.name, d.version) for d in m.distributions()))"
 JOB = """#!/bin/sh
 touch /run/job-began

@@ -13,8 +13,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from tests.machines.conftest import need_machines
 from tests.support.processes import TIME_LIMIT
 
-# The first run has to make the image.
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 #: What Debian 11 has of what the package asks for, and its smallest image has not: only the versions count here.
 HAS = (Deb("python3", "3.9.2-3"), Deb("systemd", "247.3-7+deb11u7"))
 

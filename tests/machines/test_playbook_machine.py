@@ -16,7 +16,7 @@ from tests.machines.conftest import need_machines
 from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import SUITES
 
-pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 
 
 @pytest.fixture(scope="module")

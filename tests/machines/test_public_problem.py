@@ -9,7 +9,6 @@ from tests.machines.conftest import need_machines
 
 
 @pytest.mark.machine
-@pytest.mark.timeout(900)
 def test_a_public_problem_is_solved_with_the_profile_from_before_it() -> None:
     need_machines()
     scenario = load_scenarios()["nginx-stock-config"]

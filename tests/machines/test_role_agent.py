@@ -26,8 +26,7 @@ from tests.support.machines.tls_proxy import TlsProxy
 from tests.support.tiers import SUITES
 from tests.support.tree import ROOT
 
-# The first test of each Debian may have to make its image.
-pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 OLD, NEW = "9.0.0", "9.0.1"
 #: Folders of systemd, where files for it may lie; empty ones stay.
 OF_SYSTEMD = ("/etc/credstore", "/etc/sysusers.d")

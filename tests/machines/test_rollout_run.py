@@ -31,7 +31,7 @@ from tests.support.machines.tls_proxy import TlsProxy
 from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import SUITES
 
-pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 OLD, NEW = "9.0.0", "9.0.1"
 NODE = "pve9"
 CREDENTIAL = "/etc/credstore/nanny-agent.token"

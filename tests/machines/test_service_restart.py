@@ -14,7 +14,7 @@ from nanny_ops.machine.packages.note import read
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.machines.conftest import need_machines
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 
 #: Each service sleeps with a copy of a library of the system loaded, which the package nanny-demo-shared owns.
 SET_UP = r"""set -e

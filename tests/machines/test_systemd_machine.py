@@ -22,8 +22,7 @@ from tests.machines.conftest import need_machines
 from tests.support.machines.file_tree import differences, snapshot
 from tests.support.processes import TIME_LIMIT
 
-# The first test of each Debian may have to make its image.
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 SUITES = {"bookworm": "12.", "trixie": "13."}
 GUEST = """lxc.rootfs.path = dir:/run/guest/root
 lxc.uts.name = guest

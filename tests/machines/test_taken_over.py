@@ -38,7 +38,7 @@ from tests.support.machines.tls_proxy import TlsProxy
 from tests.support.next_version import next_version
 from tests.support.tree import ROOT
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.machine
 SETTINGS = 'url = "{url}"\nca_file = "/etc/nanny-ops/ca.pem"\npull_interval = 5\n'
 #: Everything is allowed, so that one key alone makes the difference.
 OPEN = f"""operations = {[*get_args(Kind), "release-upgrade"]}

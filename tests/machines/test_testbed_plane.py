@@ -21,8 +21,7 @@ from tests.support.molecule import testbed_keeper
 from tests.support.molecule.testbed_keeper import OWNER, Process
 from tests.support.processes import TIME_LIMIT
 
-# The first one may have to make the images.
-pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 PLAN = b'{"machines": [{"name": "one", "image": "bookworm"}, {"name": "two", "image": "bookworm"}]}'
 SMALL = b'{"machines": [{"name": "one", "image": "bookworm"}], "control_plane": false}'
 REACH = "import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), 10).close()"

@@ -15,7 +15,7 @@ from tests.integration.control.conftest import Server, sign_in
 from tests.machines.agent_node import VMID, AgentNode
 from tests.support.machines.tls_proxy import TlsProxy
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 DAEMON, HELPER = "nanny-agent.service", "nanny-agent-helper.service"
 #: Waiting less for restarts is all that differs from the shipped units.
 DROP_INS = f"/etc/systemd/system/{DAEMON}.d"

@@ -23,7 +23,7 @@ from tests.machines.conftest import need_machines
 from tests.support.built import EPOCH, built_wheelhouse
 from tests.support.machines.tls_proxy import TlsProxy
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.machine
 OLD, NEW, BAD = "9.0.0", "9.0.1", "9.0.2"
 #: What makes a release that installs and passes its self-test, and ends at each start.
 CRASH = "\n\nasync def run_until_signal(settings: object, world: object) -> None:\n    raise SystemExit(1)\n"

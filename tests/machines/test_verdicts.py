@@ -7,7 +7,7 @@ import pytest
 from tests.machines.conftest import need_machines
 from tests.support.verdict_scenarios import play
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.machine
 HARMFUL = ("fails-after-reboot", "migrates-then-fails@classic-debian")
 HEALTHY = ("order-of-restarts", "renamed-service", "one-shot-and-stopped@classic-debian")
 

@@ -35,7 +35,7 @@ from tests.machines.conftest import need_machines
 from tests.support.machines.qemu_ga import RealInside
 from tests.support.steps import VM, step
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 VMID = 201
 #: What somebody between here and the script might take for something of his own.
 WORDS = "two 'quoted' words $HOME ${X} $$ %h \\ \""

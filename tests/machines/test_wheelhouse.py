@@ -17,8 +17,7 @@ from tests.machines.conftest import need_machines
 from tests.support.built import built_wheelhouse
 from tests.support.machines.file_tree import differences, snapshot
 
-# The first test of each Debian may have to make its image.
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.machine
 VERSION = "9.0.0"
 INSTALL = ("/root/wheelhouse/install.sh", "--service")
 #: Where Debian's own Python and its libraries lie.

@@ -19,8 +19,7 @@ from tests.machines.conftest import need_machines
 from tests.support.built import EPOCH
 from tests.support.tiers import SUITES
 
-# The first one may have to make the image and to fetch seventy megabytes of wheels.
-pytestmark = [pytest.mark.machine, pytest.mark.one_debian, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 VERSION = "9.0.0"
 URL = "http://127.0.0.1:8000"
 FOLDER = "/etc/nanny-ops/playbooks"

@@ -7,7 +7,7 @@ import pytest
 from tests.machines.conftest import need_machines
 from tests.support.verdict_scenarios import play_nights
 
-pytestmark = [pytest.mark.machine, pytest.mark.timeout(1500)]
+pytestmark = pytest.mark.machine
 
 
 @pytest.fixture(scope="module")

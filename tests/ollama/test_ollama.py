@@ -25,7 +25,6 @@ from nanny_ops.protocol.investigation import ChatMessage
 from tests.e2e.site import until
 from tests.unit.control.investigations.site import Site
 
-pytestmark = pytest.mark.timeout(900)
 HOST = "127.0.0.1:11434"
 URL = f"http://{HOST}/v1"
 #: Each model by the size of its context. Ollama's own default is 4,096; half of it is cut alike, and read sooner.

@@ -12,7 +12,7 @@ import pytest
 from tests.e2e.site import Site
 from tests.rulebook.engine import Engine
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.lxc
 
 #: Kills at moments that nobody chose, each within so many seconds after the patch has ended.
 KILLS, WITHIN = 5, 4.0

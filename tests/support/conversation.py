@@ -19,11 +19,12 @@ from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
 from nanny_ops.protocol.text.sse import Reader
 from tests.integration.control.conftest import Server, client_of, make_server
+from tests.support.processes import TIME_LIMIT
 from tests.unit.control import batch_site
 
 #: A question that needs a tool, one that needs none, and one that proposes an action.
 QUESTION, GREETING, CHANGE = "List all guests", "Hello", "Reboot web1"
-PATIENCE = 90
+PATIENCE = TIME_LIMIT
 Frames = Iterator[dict[str, Any]]
 
 

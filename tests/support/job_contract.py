@@ -26,11 +26,12 @@ from nanny_ops.machine.interface.verbs import (
 )
 from nanny_ops.protocol.signature import encode, script_message
 from tests.support import processes
+from tests.support.processes import TIME_LIMIT
 
 KEY = Ed25519PrivateKey.from_private_bytes(b"k" * 32)
 PUBLIC = encode(KEY.public_key().public_bytes_raw())
 #: Seconds that nothing here should take.
-LONG = 60.0
+LONG = TIME_LIMIT
 BEGUN = (JobPhase.RUNNING, JobPhase.DONE)
 
 

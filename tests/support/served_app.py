@@ -24,8 +24,9 @@ from nanny_ops.control.state import State
 from nanny_ops.control.support.limit import Limits
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import make_server
+from tests.support.processes import TIME_LIMIT
 
-PATIENCE = 60
+PATIENCE = TIME_LIMIT
 #: The one authorized origin; nothing connects to it.
 FRONTEND = "https://app.example.com"
 Frame = dict[str, Any]

@@ -6,7 +6,7 @@ from nanny_ops.machine.procedure.applications.discovery import discover
 from nanny_ops.protocol.application import OutsideData, Project
 from tests.support.docker_lab import DockerGuest
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.lxc
 APP, IDLE = "127.0.0.1:5000/app:latest", "exec sleep 9999"
 WEB = f"services:\n  web: {{image: {APP}, network_mode: none}}\n"
 #: Comparing hashes alone would call ``db`` and ``side`` changed.

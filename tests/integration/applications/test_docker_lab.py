@@ -7,7 +7,7 @@ import pytest
 from nanny_ops.lab.guests.docker_variant import PLUGIN, Variant
 from tests.support.docker_lab import DockerGuest, old_and_new
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.lxc
 
 
 def test_the_engine_runs_in_a_network_namespace_of_its_own(guest: DockerGuest) -> None:

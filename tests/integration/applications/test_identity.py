@@ -12,7 +12,7 @@ from nanny_ops.protocol.application import ImageDigest
 from tests.integration.applications.patching import REGISTRY, STAYS, Node, compose, report, service, whys
 from tests.support.docker_lab import DockerGuest, old_and_new, today
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.lxc
 IMAGES = "docker images --all --quiet --no-trunc | sort -u"
 
 

@@ -13,7 +13,7 @@ from nanny_ops.machine.interface.verbs import JobResult
 from tests.integration.applications.patching import REGISTRY, STAYS, Node, compose, order, report, service, whys
 from tests.support.docker_lab import DockerGuest, old_and_new
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.lxc
 UNWATCHED = Plan()
 #: Like nginx, it looks its upstream up once, at its start.
 PROXY = r"""until address=$(busybox ping -c 1 -W 1 $UPSTREAM | busybox sed -n '1s/.*(\(.*\)).*/\1/p'); [ -n "$address" ]

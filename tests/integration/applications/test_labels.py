@@ -11,7 +11,7 @@ from nanny_ops.protocol.application import Service
 from tests.integration.applications.patching import REGISTRY, STAYS, Node, compose, report, service, whys
 from tests.support.docker_lab import DockerGuest
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.lxc
 OCI, WATCHTOWER = "org.opencontainers.image", "com.centurylinklabs.watchtower"
 
 

@@ -14,7 +14,7 @@ from benchmarks._verdicts.site import APART
 from tests.support.containers import need_real_containers
 from tests.support.tree import ROOT
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1500)]
+pytestmark = pytest.mark.lxc
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,7 @@ import pytest
 from tests.support.containers import need_real_containers
 from tests.support.verdict_scenarios import play
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.lxc
 
 
 def test_a_vpn_a_proxy_and_a_file_cloud_are_updated_with_todays_docker(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 from tests.support.containers import need_real_containers
 from tests.support.verdict_scenarios import play
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.lxc
 
 
 def test_an_update_ends_well_though_the_agent_is_killed_in_its_migration(tmp_path: Path) -> None:

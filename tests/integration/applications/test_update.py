@@ -12,7 +12,7 @@ from tests.integration.applications.patching import REGISTRY, STAYS, Node, compo
 from tests.support.docker_lab import DockerGuest
 from tests.support.shells import lent
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.lxc
 #: For tests that are not about the verdict.
 UNWATCHED = Plan()
 TAGS = "docker images --format '{{.Repository}}:{{.Tag}}' | sort"

@@ -16,7 +16,7 @@ from tests.integration.applications.patching import PLAN, REGISTRY, STAYS, Node,
 from tests.support.docker_lab import DockerGuest
 from tests.support.job_contract import supervisors
 
-pytestmark = [pytest.mark.lxc, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.lxc
 DATA = "volumes: [./data:/data]"
 MIGRATES_AND_FAILS = "echo 2 >/data/schema; echo 'Error: column total does not exist' >&2; exit 1"
 NEW_RUNC = """echo '[{"name":"runc","version":"2"},{"name":"zlib","version":"2"}]'"""

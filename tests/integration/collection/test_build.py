@@ -2,14 +2,10 @@
 
 from pathlib import Path
 
-import pytest
-
 from tests.integration.collection.conftest import Ansible
 from tests.support.tree import ROOT
 
 COLLECTION = ROOT / "ansible" / "collections" / "ansible_collections" / "nanny" / "ops"
-#: Programs of Ansible start slowly where all cores are busy.
-pytestmark = pytest.mark.timeout(300)
 
 
 def test_an_installed_collection_works(ansible: Ansible, tmp_path: Path) -> None:

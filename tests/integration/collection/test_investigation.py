@@ -40,7 +40,6 @@ def plane(tmp_path: Path) -> Iterator[Server]:
     server.stop()
 
 
-@pytest.mark.timeout(300)
 def test_investigate_approve_and_cancel(plane: Server, tmp_path: Path) -> None:
     with sign_in(plane, "operator") as operator:
         agent = enrol_by(plane, operator, "pve1")

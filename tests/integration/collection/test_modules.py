@@ -5,7 +5,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 import httpx
-import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
@@ -15,8 +14,6 @@ from tests.integration.control.conftest import Agent
 from tests.support.saved_file import SAVES
 
 Enrol = Callable[..., Agent]
-#: Each module is a process that Ansible packs and starts; ten of them take a minute where all cores are busy.
-pytestmark = pytest.mark.timeout(300)
 
 
 def test_enrollment_token_is_created_kept_replaced_and_revoked(ansible: Ansible, admin: httpx.Client) -> None:

@@ -16,8 +16,6 @@ from tests.integration.control.listener import deliver
 from tests.support.event_source import load_source
 
 OPENSSL = {"name": "openssl", "version": "3.0.15-1", "old_version": "3.0.14-1", "action": "upgrade", "security": True}
-#: Programs of Ansible start slowly where all cores are busy.
-pytestmark = pytest.mark.timeout(300)
 
 
 class Worker(threading.Thread):

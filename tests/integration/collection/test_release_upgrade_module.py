@@ -13,8 +13,6 @@ from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
 from tests.unit.control.release_upgrades.site import BLOCKED, CLUSTER
 
-pytestmark = pytest.mark.timeout(300)
-
 
 class Upgrader(Worker):
     """An agent whose guest lacks nesting, and has Debian 13 after its first upgrade."""

@@ -7,13 +7,10 @@ from pathlib import Path
 from typing import Any
 
 import httpx
-import pytest
 
 from tests.integration.collection.conftest import BIN, Ansible
 from tests.support.processes import TIME_LIMIT
 
-#: Programs of Ansible start slowly where all cores are busy.
-pytestmark = pytest.mark.timeout(300)
 ENABLED = {"ANSIBLE_CALLBACKS_ENABLED": "nanny.ops.report", "NANNY_OPS_REPORT_TIMEOUT": "20"}
 SECRET = "open-sesame-77"
 

@@ -7,7 +7,6 @@ import pytest
 
 from tests.integration.collection.conftest import Ansible
 
-pytestmark = pytest.mark.timeout(300)
 SECRET = "correct horse battery"
 #: Lists nobody, and refuses everything else.
 PROGRAM = """#!/bin/sh

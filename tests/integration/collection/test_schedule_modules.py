@@ -10,7 +10,6 @@ from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
 
-pytestmark = pytest.mark.timeout(600)
 FREEZE = (
     "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART;VALUE=DATE:20300107\r\nSUMMARY:Freeze\r\n"
     "END:VEVENT\r\nEND:VCALENDAR\r\n"

@@ -27,6 +27,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.settings_loader import load
 from nanny_ops.protocol.text.clock import now
 from tests.support import forked_program
+from tests.support.processes import TIME_LIMIT
 from tests.unit.control.sqlite_store import FILE, with_store
 
 PASSWORD = "correct horse battery staple"
@@ -34,7 +35,7 @@ ROLES = ("admin", "operator", "viewer")
 #: Signs in with a role in another team: must see nothing of the default team.
 STRANGER = "stranger"
 #: Seconds until it is ready: eight on a quiet core, many more where others keep all cores busy.
-START = 150
+START = TIME_LIMIT
 STOP = 30
 #: Seconds for an answer on a busy machine.
 ANSWER = 60

@@ -12,7 +12,6 @@ from tests.integration.control.conftest import PASSWORD, STRANGER, Server, email
 from tests.support.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, check_page, crawl, fits, violations
 from tests.support.console_site import HOSTILE, MARKUP, Reporter
 
-pytestmark = pytest.mark.timeout(300)
 #: Pages that the test of hostile texts has no object for, and those that show no such text.
 NOT_FILLED = {
     "/console/chat/runs/{run_id}",

@@ -14,7 +14,6 @@ from tests.support.console import OpenConsole, check_page
 from tests.support.console_site import Reporter
 from tests.support.tiers import is_full
 
-pytestmark = pytest.mark.timeout(600)
 #: The start of a night that is never open during the test, and a day on which it is blacked out.
 START, FREEZE = f"{(now().hour + 12) % 24:02}:00", f"{now() + timedelta(days=3):%F}"
 

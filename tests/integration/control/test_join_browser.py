@@ -15,8 +15,6 @@ from tests.integration.control.guide import METRICS
 from tests.support.console import OpenConsole, check_page
 from tests.support.processes import TIME_LIMIT
 
-pytestmark = pytest.mark.timeout(300)
-
 
 @pytest.fixture(scope="module")
 def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:

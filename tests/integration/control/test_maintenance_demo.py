@@ -12,7 +12,6 @@ from tests.e2e.maintenance_site import guests_of
 from tests.integration.control.conftest import make_server, sign_in
 from tests.support.console import OpenConsole, check_page
 
-pytestmark = pytest.mark.timeout(600)
 Site = tuple[str, list[SimulatedNode]]
 
 

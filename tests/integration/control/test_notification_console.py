@@ -77,7 +77,6 @@ def add_mail(page: Page, mailbox: Mailbox) -> None:
     expect(page.locator("small.error")).to_contain_text("type it again for another server")
 
 
-@pytest.mark.timeout(400)
 def test_mail_target_added_in_the_console_receives_the_report(
     server: Server, open_console: OpenConsole, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -34,8 +34,6 @@ FOR_ADMINS = ("/api/notifications", "/api/settings", "/api/llm-cache")
 #: Seconds for an answer on a busy machine; the first request for the document loads every router.
 TIMEOUT = 180
 
-pytestmark = pytest.mark.timeout(1800)
-
 
 @pytest.fixture(scope="module", params=[FEW, pytest.param(MANY, marks=pytest.mark.repeat)], ids=["few", "many"])
 def examples(request: pytest.FixtureRequest) -> dict[GenerationMode, int]:

@@ -17,9 +17,10 @@ from nanny_ops.cli.operator.server import backup as copies
 from nanny_ops.control.playbooks import process_tree
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import Server, make_server, sign_in
+from tests.support.processes import TIME_LIMIT
 
 #: Seconds for what takes some on a quiet machine.
-PATIENCE = 90
+PATIENCE = TIME_LIMIT
 LOOK = """
 - name: Look
   hosts: localhost

@@ -11,8 +11,7 @@ from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.integration.control.test_playbook_api import HANG, HANG_META, alive, ended, order, pids
 from tests.unit.control.conftest import emptied
 
-# Four starts of a control plane and the migrations of an empty PostgreSQL.
-pytestmark = [pytest.mark.postgres, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.postgres
 
 
 @pytest.fixture

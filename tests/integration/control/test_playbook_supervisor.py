@@ -10,8 +10,9 @@ from nanny_ops.control.playbooks import process_tree
 from nanny_ops.control.playbooks import supervisor as playbook_supervisor
 from nanny_ops.control.playbooks.folder import Folder, Order
 from nanny_ops.protocol.playbook_run import RunOutcome
+from tests.support.processes import TIME_LIMIT
 
-PATIENCE = 90
+PATIENCE = TIME_LIMIT
 PLAY = """
 - name: Hang
   hosts: localhost

@@ -35,7 +35,6 @@ def site(tmp_path: Path) -> Iterator[tuple[str, SimulatedFleet]]:
         database.close()
 
 
-@pytest.mark.timeout(300)
 def test_approve_pause_and_halt(site: tuple[str, SimulatedFleet], open_console: OpenConsole) -> None:
     url, sim = site
     page, viewer = open_console(url, "operator@example.com"), open_console(url, "viewer@example.com")

@@ -32,7 +32,6 @@ from tests.support.conversation import (
 from tests.support.served_app import close_code, until
 from tests.unit.control.conftest import emptied
 
-pytestmark = pytest.mark.timeout(600)
 EVERY_STEP = "List all guests. Which guests are oversized? Reboot web1."
 
 

@@ -37,7 +37,6 @@ def url(tmp_path: Path) -> Iterator[str]:
         server.stop()
 
 
-@pytest.mark.timeout(300)
 def test_pause_skip_and_run_now(url: str, open_console: OpenConsole) -> None:
     page, viewer = (open_console(url, f"{role}@example.com", timezone_id="UTC") for role in ("operator", "viewer"))
     viewer.goto(f"/console/schedules?month={NEXT_MONTH}")

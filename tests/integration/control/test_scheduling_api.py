@@ -70,7 +70,6 @@ def test_a_calendar_program_signs_in_with_a_token_as_password(operator: httpx.Cl
 
 
 @pytest.mark.postgres
-@pytest.mark.timeout(300)
 def test_two_control_planes_accept_one_duplicate_and_open_each_run_once(postgres_url: str, tmp_path: Path) -> None:
     first = make_server(tmp_path / "data", NANNY_DATABASE_URL=emptied(postgres_url))
     with ExitStack() as stack, ThreadPoolExecutor(2) as threads:

@@ -24,7 +24,7 @@ from tests.integration.control.test_generation_api import generate
 from tests.support import forked_program
 from tests.unit.control.conftest import emptied
 
-pytestmark = [pytest.mark.postgres, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.postgres
 
 
 SECRET = "k" * 64

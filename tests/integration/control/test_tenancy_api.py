@@ -32,8 +32,6 @@ from tests.integration.control.inventory import reading
 from tests.integration.control.listener import deliver, order
 from tests.integration.control.old_agent import enrol_old
 
-pytestmark = pytest.mark.timeout(600)
-
 SIGNED_IN = ("admin", "operator", "viewer", STRANGER)
 #: Never ends, and tells nothing before a subscription: it has its own test below.
 STREAM = "/api/realtime"

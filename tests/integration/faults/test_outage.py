@@ -127,7 +127,6 @@ def many_files() -> Iterator[None]:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.rows("G0-RL-01", "F10")
 def test_fleet_recovers_from_a_one_day_outage_without_rate_limiting() -> None:
     with many_files(), tempfile.TemporaryDirectory(dir=in_memory()) as home, structlog.testing.capture_logs():

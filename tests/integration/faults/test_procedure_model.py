@@ -421,7 +421,6 @@ def signatures_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(integrity, "verify", functools.cache(integrity.verify))
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.rows("F2", "F15")
 @pytest.mark.parametrize("part", seeds(range(PARTS), first=1))
 def test_patch_runs_once_and_reports_the_true_guest_state_under_faults(cast: Cast, part: int) -> None:

@@ -23,7 +23,6 @@ from tests.support.processes import TIME_LIMIT
 MINE = f"{sys.version_info.major}.{sys.version_info.minor}"
 pytestmark = [
     pytest.mark.skipif(MINE not in PYTHONS, reason=f"Wheelhouses are not made for Python {MINE}."),
-    pytest.mark.timeout(600),
 ]
 #: Seconds: installing takes eight of processor time, and a machine may have thirty others to do.
 DEADLINE = 300

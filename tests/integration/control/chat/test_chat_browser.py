@@ -18,7 +18,6 @@ from tests.integration.control.conftest import Server, sign_in
 from tests.support.console import OpenConsole, check_page
 from tests.support.conversation import CHANGE, PATIENCE, QUESTION, ask, holding, listen, read_turn
 
-pytestmark = pytest.mark.timeout(600)
 #: A client that knows only EventSource and fetch, and sets no credentials itself.
 CLIENT = """async (content) => {
   const seen = [], source = new EventSource('/api/events/browser');

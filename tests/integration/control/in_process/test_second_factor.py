@@ -38,7 +38,6 @@ def send(page: Page, code: str, button: str) -> None:
         form.get_by_role("button", name=button).click()
 
 
-@pytest.mark.timeout(300)
 def test_set_up_sign_in_recover_and_remove_in_chromium(plane: ServedApp, email: str, open_console: OpenConsole) -> None:
     page = open_console(plane.url, email, PASSWORD)
     page.goto("/console/account")
@@ -76,7 +75,6 @@ def test_set_up_sign_in_recover_and_remove_in_chromium(plane: ServedApp, email: 
     expect(page.locator("#notice")).to_have_text("The second factor is removed.")
 
 
-@pytest.mark.timeout(300)
 def test_a_required_factor_at_the_command_line(plane: ServedApp, email: str, tmp_path: Path) -> None:
     env = {"XDG_CONFIG_HOME": str(tmp_path), "NANNY_URL": "", "NANNY_TOKEN": ""}
     login = ["login", "--url", plane.url, "--email", email]

@@ -4,8 +4,6 @@ import random
 from collections import Counter
 from datetime import datetime, timedelta
 
-import pytest
-
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -38,7 +36,6 @@ BAD = {
 SILENT, DOWN = {4: "pve1", 14: "pve2", 15: "pve2", 36: "pve1"}, {10, 21, 42}
 
 
-@pytest.mark.timeout(1800)  # a minute of CPU, of which it may get a tenth beside the tests of machines
 def test_a_year_without_an_admin_leaves_all_healthy_guests_patched(database: Database, now: datetime) -> None:
     fleet = PackagedFleet(database, now, PACKAGES, web1="service-web", web2="service-web", db="prod")
     guests, dice = fleet.guests, random.Random(40)
