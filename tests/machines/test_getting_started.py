@@ -18,6 +18,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.lab.demo.demo_guests import separate_from_host
 from nanny_ops.lab.guests.demo_guest import prepared_image
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
@@ -110,6 +111,7 @@ def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
         testbed = stack.enter_context(Testbed(plan, tmp_path_factory.mktemp("testbed"), cache))
         node = testbed.machines[NODE]
         new_cluster.make_like_new(testbed, dhcp=not from_clone)
+        separate_from_host(testbed.proxmox)  # or the simulated VM would miss the ports of tests that end meanwhile
         new_cluster.offer_bad_update(testbed, BAD)
         testbed.proxmox.cluster.update(BAD, tags="prod")
         testbed.proxmox.cluster.update(GOOD, tags="test")
