@@ -193,9 +193,14 @@ def _template(fields: dict[str, str]) -> str:
     return "{" + ",".join(f'"{name}":{{{{json {value}}}}}' for name, value in fields.items()) + "}"
 
 
+def _lines(result: QueryResult) -> list[str]:
+    """Return the lines that are not empty. Docker's JSON may hold U+0085, at which ``splitlines`` would split too."""
+    return [line for line in result.output.split("\n") if line.strip()]
+
+
 def records(result: QueryResult, kind: type[T]) -> list[T]:
     """Return the records of a query, one for each line. Raises MachineError if it has failed or is incomplete."""
-    lines = [line for line in result.output.splitlines() if line and not line.startswith("WARNING")]
+    lines = [line for line in _lines(result) if not line.startswith("WARNING")]
     if not result.complete:
         raise MachineError("Docker has too many containers to list them.")
     try:
@@ -210,5 +215,5 @@ def failure(result: QueryResult) -> str:
     """Return why a command has failed: the last line that it printed beside its records."""
     if result.timed_out:
         return "it did not answer in time."
-    lines = [line for line in result.output.splitlines() if line.strip() and not line.startswith("{")]
+    lines = [line for line in _lines(result) if not line.startswith("{")]
     return plain(lines[-1]).strip()[:300] if lines else f"it ended with exit code {result.code}."
