@@ -9,7 +9,8 @@ LINES, WIDTH = 8, 240
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     folder = config.getoption("measure")
     failed = [*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")]
-    if folder is None or not failed:
+    is_worker = hasattr(config, "workerinput")  # of xdist, whose first process has all reports
+    if folder is None or not failed or is_worker:
         return
     folder.mkdir(parents=True, exist_ok=True)
     with (folder / "failures").open("a") as file:
