@@ -2,7 +2,7 @@
 
 import difflib
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.support.short_id import match
@@ -123,7 +123,7 @@ def to_vmid(client: Client, name: str) -> str:
     return name if is_vmid(name) else str(pick(client.inventory("guests", 100_000), name, GUEST_NAMES, "guest")["vmid"])
 
 
-def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str) -> dict[str, Any]:
+def pick(known: list[dict[str, Any]], name: str, names: Sequence[str], item: str) -> dict[str, Any]:
     """Return the one object with this name. Raises NotFound, or Conflict if there are several."""
     for key in names:
         found = [row for row in known if str(row.get(key)) == name]
@@ -133,7 +133,9 @@ def pick(known: list[dict[str, Any]], name: str, names: Iterable[str], item: str
             )
         if found:
             return found[0]
-    if full_id := match(name, (str(row["id"]) for row in known)):
+    # The number of a guest that does not exist must not select another, whose random id begins with those digits.
+    is_guest_number = "vmid" in names and is_vmid(name)
+    if not is_guest_number and (full_id := match(name, (str(row["id"]) for row in known))):
         return next(row for row in known if row["id"] == full_id)
     near = suggestion(name, (str(row.get("name") or "") for row in known))
     raise NotFound(f"There is no {item} '{name}'; 'nanny-ops {item} list' shows all.{near}")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.cli.operator.support.name_lookup import pick
+from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, pick
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.text.units import release
 
@@ -28,3 +28,10 @@ def test_the_beginning_of_an_id_is_enough() -> None:
     assert [pick(known, typed, ("id", "name"), "guest")["id"] for typed in ("guest-2", "1f7c")] == list(ids)
     with pytest.raises(Conflict, match=ids[1]):
         pick(known, "guest-", ("id", "name"), "guest")
+
+
+def test_the_number_of_a_missing_guest_selects_no_guest_by_its_id() -> None:
+    other = {"id": "guest-999a1c2e-0b7d-4c53-9a41-5d6e7f8a9b0c", "vmid": 101, "name": "web"}
+    with pytest.raises(NotFound, match="There is no guest '999'"):
+        pick([other], "999", GUEST_NAMES, "guest")
+    assert [pick([other], typed, GUEST_NAMES, "guest") for typed in ("101", "999a", "guest-999")] == [other] * 3
