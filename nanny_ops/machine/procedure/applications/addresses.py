@@ -4,11 +4,11 @@ Docker gives a container the lowest free address, and a program such as nginx lo
 """
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import UTC, datetime
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.applications import docker, inspection
+from nanny_ops.machine.procedure.applications import docker
 from nanny_ops.machine.procedure.applications.inspection import Endpoint, Member
 from nanny_ops.machine.procedure.job_facts import ContainerState
 from nanny_ops.machine.procedure.target_query import Query, run_queries
@@ -83,7 +83,7 @@ def of(item: Member, members: Sequence[Member]) -> dict[str, list[str]]:
     return {endpoint.network: endpoint.addresses for endpoint in _endpoints(item, members)}
 
 
-def refresh(target: Target, before: Sequence[ContainerState], members: list[Member]) -> list[str]:
+def refresh(target: Target, before: Sequence[ContainerState], read_members: Callable[[], list[Member]]) -> list[str]:
     """Restart what may use an old address or namespace, and return the names. Raises MachineError."""
     states, restarted = {item.name: item for item in before}, list[str]()
     known = {name: item.addresses for name, item in states.items()}
@@ -91,6 +91,7 @@ def refresh(target: Target, before: Sequence[ContainerState], members: list[Memb
     # A container that crashes starts again and again; each of its users is restarted for it once.
     served: set[tuple[str, str]] = set()
     for _round in range(ROUNDS):
+        members = read_members()
         for item in members:
             now, old = of(item, members), known.get(item.name, {})
             moved.setdefault(item.name, set()).update(name for name in now if old.get(name, now[name]) != now[name])
@@ -103,7 +104,6 @@ def refresh(target: Target, before: Sequence[ContainerState], members: list[Memb
         _restart(target, names)
         served = {pair for pair in served if pair[1] not in names} | {pair for pair in pairs if pair[0] in names}
         restarted += [name for name in names if name not in restarted]
-        members = inspection.members(target)
     return restarted
 
 

@@ -88,18 +88,22 @@ def _patiently(context: JobContext, read: Callable[[], T]) -> T:
 def _recreate(context: JobContext, works: list[ProjectWork], *, was_begun: bool) -> str:
     """Run the script, and compare the containers with those before it. Raises StepFailed."""
     target, before = context.target, context.journal.facts.containers_before
+
+    def read_members() -> list[inspection.Member]:
+        return _patiently(context, lambda: inspection.members(target))
+
     result = recreation.run(context, works, was_begun=was_begun)
     done = len(works) if result.outcome in GOOD else min(recreation.projects_done(context), len(works) - 1)
     context.remember(projects_done=done, changed_images=_updates(works[: done + 1]))
     if done < len(works):
         reason = f"The project {works[done].project} could not be recreated. {result.reason}"
         with contextlib.suppress(MachineError):  # the guest may stay as it is now
-            addresses.refresh(target, before, inspection.members(target))
+            addresses.refresh(target, before, read_members)
         raise _own_fault(context, reason) if recreation.is_at_fault(context) else StepFailed(Outcome.UNHEALTHY, reason)
     try:
         if damage := _patiently(context, lambda: aftercare.damage(target, before, context.job.job_id)):
             raise _own_fault(context, f"The recreation has not kept the containers: {damage}")
-        restarted = _patiently(context, lambda: addresses.refresh(target, before, inspection.members(target)))
+        restarted = addresses.refresh(target, before, read_members)
     except MachineError as error:
         raise _own_fault(context, f"The recreation could not be finished. {error.message}") from error
     again = f" Restarted, for an address that has changed: {first_of(restarted, 5)}." if restarted else ""

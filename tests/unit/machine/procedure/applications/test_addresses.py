@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.machine.procedure.applications import addresses, inspection
+from nanny_ops.machine.procedure.applications import addresses
 from nanny_ops.machine.procedure.applications.inspection import Endpoint, Member
 from nanny_ops.machine.procedure.job_facts import ContainerState
 
@@ -20,7 +20,6 @@ class Engine:
     def __init__(self, monkeypatch: pytest.MonkeyPatch, **numbers: int) -> None:
         self.numbers, self.started, self.restarts = numbers, dict.fromkeys(numbers, 0), list[str]()
         self.crashing: list[str] = []
-        monkeypatch.setattr(inspection, "members", lambda _target: self.members())
         monkeypatch.setattr(addresses, "_restart", lambda _target, names: self.restart(names))
         members = self.members()
         self.before = [
@@ -55,7 +54,7 @@ class Engine:
         ]
 
     def refresh(self) -> list[str]:
-        addresses.refresh(NO_TARGET, self.before, self.members())
+        addresses.refresh(NO_TARGET, self.before, self.members)
         return self.restarts
 
 
