@@ -20,8 +20,8 @@ HIERARCHIES = ("/sys/fs/cgroup/systemd", "/sys/fs/cgroup/unified", "/sys/fs/cgro
 REBOOT = 133
 #: Seconds between two checks whether the parent is alive.
 POLL_INTERVAL = 0.3
-#: Seconds until killed processes are gone from a group.
-CLEARING = 15.0
+#: Seconds until killed processes are gone from a group. On a busy machine, 15 are too few.
+CLEARING = 180.0
 
 
 def groups(name: str) -> list[Path]:
