@@ -1,17 +1,31 @@
-"""The pytest plugin that lists failed tests beside the measurements, for the last lines of ``.ci/run``."""
+"""The pytest plugin that lists failed tests: their errors for the end of ``.ci/run``, their files for a second try."""
+
+from pathlib import Path
 
 import pytest
+
+from tests.support.durations import file_of
 
 #: The lines of an error that are kept, and their length.
 LINES, WIDTH = 8, 240
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--failed-files", type=Path, metavar="FILE", help="write the files of failed tests there")
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    folder = config.getoption("measure")
     failed = [*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")]
     is_worker = hasattr(config, "workerinput")  # of xdist, whose first process has all reports
-    if folder is None or not failed or is_worker:
+    if not failed or is_worker:
         return
+    if listing := config.getoption("failed_files"):
+        listing.write_text("\n".join(sorted({file_of(report.nodeid) for report in failed})))
+    if folder := config.getoption("measure"):
+        _write_errors(folder, failed)
+
+
+def _write_errors(folder: Path, failed: list[pytest.TestReport]) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     with (folder / "failures").open("a") as file:
         for report in failed:

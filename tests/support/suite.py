@@ -40,13 +40,15 @@ class Plan:
         self.options = tuple(options)
 
     def pytest(self, marks: str, *words: str, processes: int | str = 0, before: Sequence[str] = ()) -> Step:
-        """Return a call of pytest. A whole run under CI's rules is measured."""
-        argv = [*before, sys.executable, "-m", "pytest", "-m", marks, *words]
+        """Return a call of pytest. A whole run under CI's rules is measured, and has a second try."""
+        call = (*before, sys.executable, "-m", "pytest", "-m", marks)
+        argv = [*call, *words]
         if processes:
             argv += ["-n", str(processes)]
-        if not self.options and os.environ.get("CI") == "true":
-            argv.append(f"--measure={durations.MEASURED}")
-        return Step((*argv, *self.options))
+        if self.options or os.environ.get("CI") != "true":
+            return Step((*argv, *self.options))
+        measure = f"--measure={durations.MEASURED}"
+        return Step((*argv, measure), again=(*call, measure))
 
     def collection(self) -> Step:
         """Return the collection's own unit tests; from another root, their modules' names would hide Ansible."""
@@ -225,6 +227,14 @@ def run_one_shard(words: list[str], runner: Runner) -> list[str]:
     return run_shards([shard], words[1:], runner)
 
 
+def report_flaky(files: Sequence[str]) -> None:
+    """Name the files here, and below their errors in the last lines of ``.ci/run``."""
+    line = f"FLAKY: these failed, and passed at a second try. Find the cause and mend it: {' '.join(files)}"
+    print(line, flush=True)
+    with (durations.MEASURED / "failures").open("a") as failures:
+        print(line, file=failures)
+
+
 def main(argv: Sequence[str]) -> int:
     """Run the tests, and return the exit code."""
     runner = Runner(dry_run="--dry-run" in argv)
@@ -239,6 +249,8 @@ def main(argv: Sequence[str]) -> int:
         failed = run_parts(word, words, runner)
     if runner.interrupted:
         return INTERRUPTED
+    if runner.flaky:
+        report_flaky(runner.flaky)
     if failed:
         print(f"Failed: {', '.join(failed)}", flush=True)
         return 1

@@ -1,13 +1,15 @@
 """The verdict of ``./run test``, and what it writes down."""
 
 import os
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests.support import durations, selection, suite
-from tests.support.lanes import Runner, Step
+from tests.support.lanes import MAX_TRIED_AGAIN, Runner, Step
 from tests.support.shards import SHARDS
+from tests.support.tree import ROOT
 
 
 def step(script: str, *, prepares: bool = False) -> Step:
@@ -21,6 +23,33 @@ def test_a_failure_in_any_lane_counts_and_stops_nothing(
     lanes = [[step(f"exit {first}"), step("echo one")], [step(f"exit {beside}"), step("echo two")]]
     assert Runner().run(lanes) is passed
     assert [line for line in capfd.readouterr().out.splitlines() if line in {"one", "two"}] == ["one", "two"]
+
+
+#: Fails at its first runs, as many as given.
+COUNTING = """
+def test_it():
+    with open(__file__ + ".runs", "a") as runs:
+        runs.write("x")
+        assert runs.tell() > {failures}
+"""
+
+
+@pytest.mark.process
+@pytest.mark.parametrize(
+    ("files", "failures", "runs", "passed"), [(1, 1, 2, True), (1, 2, 2, False), (MAX_TRIED_AGAIN + 1, 1, 1, False)]
+)
+def test_a_few_failed_files_get_one_more_try_and_are_named(
+    tmp_path: Path, files: int, failures: int, runs: int, passed: bool
+) -> None:
+    (tmp_path / "test_sound.py").write_text(COUNTING.format(failures=0))
+    for number in range(files):
+        (tmp_path / f"test_{number}.py").write_text(COUNTING.format(failures=failures))
+    plugins = ("-p", "tests.support.failure_list", "-p", "tests.support.stopwatch")
+    call = ("env", "-C", str(tmp_path), f"PYTHONPATH={ROOT}", sys.executable, "-m", "pytest", *plugins)
+    runner = Runner()
+    assert runner.run([[Step(call, again=call)]]) is passed
+    assert runner.flaky == (["test_0.py"] if passed else [])
+    assert [len((tmp_path / f"test_{name}.py.runs").read_text()) for name in ("0", "sound")] == [runs, 1]
 
 
 def test_tests_do_not_run_without_their_images(tmp_path: Path) -> None:
