@@ -107,7 +107,8 @@ class Round:
         if isinstance(error, _Unusable):
             return Answer(problem=f"{name.registry} {error}", is_for_guests=True)
         if isinstance(error, ValidationFailed):
-            return Answer(problem=f"{name.registry} is not asked, since its address is not public.", is_for_guests=True)
+            problem = f"{name.registry} is not asked: it is neither public nor in the setting image_registries."
+            return Answer(problem=problem, is_for_guests=True, is_temporary=True)  # the setting may change
         problem = f"{name.registry} did not answer in time."
         if isinstance(error, ServiceFailed):
             problem = error.message

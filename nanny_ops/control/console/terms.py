@@ -90,7 +90,9 @@ def order_result(order: Order) -> str:
     if order.status == "completed" and count is not None:
         change = "to change" if order.spec.get("mode") == "dry-run" else "changed"
         marks = order.verdict.marks() if order.verdict else []
-        return "; ".join([f"{plural(count, 'package')} {change}", *marks])
+        new = (order.result or {}).get("image_count")
+        images = [f"new images for {plural(new, 'service')}"] if new else []
+        return "; ".join([f"{plural(count, 'package')} {change}", *images, *marks])
     return "It has rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""
 
 

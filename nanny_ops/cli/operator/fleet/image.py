@@ -9,7 +9,7 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show, warn
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, is_wide, is_window, show, warn
 from nanny_ops.protocol.views.image import ImageRow, ImageState
 
 app = Noun("Container images of guests, and their updates.", cls=with_default("list"), no_args_is_help=False)
@@ -40,7 +40,10 @@ def list_images(
         found = client.images(limit, guest_id=guest_id, state=state)
     show([asdict(row) | ({} if as_json else _in_words(row)) for row in found], COLUMNS, as_json=as_json)
     if not (as_json or found or state):
-        warn("Only a check of a guest finds its containers; 'nanny-ops updates' shows when each guest had its last.")
+        warn("Only a check of a guest finds its containers; 'nanny-ops patch GUEST --dry-run' checks one now.")
+    left = sum(bool(row.why) for row in found if row.may_have_update)
+    if left and not as_json and is_window() and not is_wide():  # the column 'why' is the first that a window loses
+        warn(f"A patch leaves {left} of these images; '--wide' shows all reasons.")
     if not as_json and any(row.state == "unchecked" for row in found):
         warn("No registry was asked for the unchecked images. An admin switches that on with 'nanny-ops image enable'.")
 

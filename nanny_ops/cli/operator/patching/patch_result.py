@@ -58,6 +58,8 @@ def show_ending(ending: Ending) -> None:
     print_lines(details, indent=2)
     if order is not None and order.mode != "apply":
         _show_pending(order)
+    if order is not None and ending.outcome in GOOD and _has_untried_images(order):
+        print_lines(["'nanny-ops image list' shows which images have updates."])
     print_lines(_next_steps(ending))
 
 
@@ -82,14 +84,23 @@ def _done(order: PatchOperation) -> str:
     if order.release_upgrade is not None:
         verb = "upgraded to" if order.outcome == Outcome.OK else "already runs"
         return f"{verb} Debian {order.release_upgrade.to}"
+    nothing = "no package has an update" if _has_untried_images(order) else "nothing to update"
     if order.mode == "apply":
-        return "patched" if order.outcome == Outcome.OK else "nothing to update"
+        return "patched" if order.outcome == Outcome.OK else nothing
     if not packages:
-        return "no package has an update" if order.report and order.report.images else "nothing to update"
+        return nothing
     security = sum(bool(package.security) for package in packages)
     unrated = sum(package.security is None for package in packages)
     fixes = f", {at_least(security, unrated)} for security" if security else ""
     return f"{counted(len(packages), 'update')} pending{fixes}"
+
+
+def _has_untried_images(order: PatchOperation) -> bool:
+    """Return whether the guest has containers whose images this order was not to update, as in every dry run."""
+    report = order.report
+    if report is None or report.applications is None or report.images:
+        return False
+    return bool(report.applications.projects or report.applications.problem)
 
 
 def _causes(ending: Ending) -> list[str]:
@@ -149,8 +160,6 @@ def _show_pending(order: PatchOperation) -> None:
         is_plain = all(package.action == "upgrade" for package in packages)
         columns = PENDING_COLUMNS if is_plain else PENDING_COLUMNS | {"action": "action"}
         show([asdict(package) for package in packages], columns, as_json=False)
-    if order.report is not None and order.report.images:
-        print_lines(["'nanny-ops image list' shows which images have updates."])
 
 
 def _next_steps(ending: Ending) -> list[str]:

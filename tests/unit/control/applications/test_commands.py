@@ -98,6 +98,24 @@ def test_image_list_prints_each_warning_as_one_line(site: Site) -> None:
     assert [line[:24] for line in warnings()] == ["Warning: No registry was"]
 
 
+@pytest.mark.parametrize("options", ["--dry-run", "--images --dry-run", "--yes"])
+def test_an_order_that_updates_no_images_does_not_say_that_there_is_nothing_to_update(site: Site, options: str) -> None:
+    check(site)
+    said = words(f"nanny-ops patch shop {options}")
+    assert said.endswith("no package has an update. 'nanny-ops image list' shows which images have updates.")
+
+
+def test_a_window_without_room_for_the_reasons_says_that_images_are_left(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.service = {"opt_out": "label"}
+    check(site)
+    assert "A patch leaves" not in run("nanny-ops image list")
+    monkeypatch.setattr(image, "is_window", lambda: True)
+    assert "A patch leaves 1 of these images; '--wide'" in words("nanny-ops image list")
+    assert "A patch leaves" not in run("nanny-ops image list --wide")
+
+
 def test_updates_and_the_report_name_the_images_that_are_pending_and_new(site: Site) -> None:
     assert "images of 1 guest are not checked" in run(f"nanny-ops report {roll_out(site, {'mode': 'apply'})}")
     site.ask()
@@ -121,6 +139,7 @@ def test_the_console_shows_images_as_text_and_updates_them(site: Site, fleet: Te
         site.sim.run(300)
         assert site.runs == {"shop": digest}
     assert "updated to 222222222222" in console.get(f"/console/orders/{site.sim.jobs[-1].order.id}").text
+    assert "0 packages changed; new images for 1 service" in console.get(GUEST).text
 
 
 def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(site: Site, fleet: TestClient) -> None:

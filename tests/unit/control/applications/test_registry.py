@@ -61,6 +61,7 @@ def test_a_public_image_is_asked_for_with_an_anonymous_token_and_no_manifest_is_
 def test_a_registry_at_a_private_address_is_left_to_the_guest(image: str) -> None:
     answer, seen = ask(image)
     assert (seen, answer.digest, answer.is_for_guests) == ([], "", True)
+    assert ("image_registries" in answer.problem, answer.is_temporary) == (True, True)
 
 
 @pytest.mark.usefixtures("one_public_address")
