@@ -42,7 +42,11 @@ TEMPLATES = {
 PROMPTS = {
     "diagnose": (
         "target",
-        "Find out what is wrong with {}. Use fleet_health, metric_anomalies, recent_events and runbook_search.",
+        (
+            "Find out what is wrong with {}. If you have the tool investigate, begin with it, and check your theory "
+            "with run_diagnostics; only a token with the scope investigate has these two. Also use "
+            "investigation_status, fleet_health, metric_anomalies, recent_events and runbook_search."
+        ),
     ),
     "plan_patch_window": (
         "when",

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from nanny_ops.cli.operator.patching import patch_wait
 from nanny_ops.cli.terminal import exit_code
-from nanny_ops.control.assistant import registry
+from nanny_ops.control.assistant import investigating, registry
 from nanny_ops.control.events import fleet_events
 from nanny_ops.protocol import readiness
 from tools import ROOT, generated_page, health_table
@@ -60,7 +60,8 @@ def _readiness() -> str:
 
 
 def _tools() -> str:
-    return table(("tool", "purpose"), [(f"`{tool.name}`", tool.purpose) for tool in registry.describe()])
+    tools = registry.describe() + investigating.describe()
+    return table(("tool", "purpose"), [(f"`{tool.name}`", tool.purpose) for tool in tools])
 
 
 #: The tables of each page, by the name in their comments.

@@ -18,7 +18,7 @@ LIFETIME = 90 * DAY
 #: Maximum lifetime of a token in seconds.
 MAX_LIFETIME = 366 * DAY
 
-Scope = Literal["read", "patch", "enrol", "admin"]
+Scope = Literal["read", "patch", "enrol", "admin", "investigate"]
 Kind = Literal["enrollment", "agent", "operator"]
 Condition = Literal["usable", "used_up", "expired", "revoked"]
 Name = Annotated[str, MinLen(1), MaxLen(128)]
@@ -48,7 +48,7 @@ class TokenRequest:
     name: Name
     kind: Literal["operator", "agent"] = "operator"
     #: Permissions of a personal token.
-    scopes: Annotated[list[Scope], MaxLen(4)] = field(default_factory=list)
+    scopes: Annotated[list[Scope], MaxLen(5)] = field(default_factory=list)
     #: The agent of an agent token.
     agent_id: Annotated[str, MaxLen(64)] = ""
     #: Seconds.

@@ -133,6 +133,7 @@ SHARDS = (
         files=(
             *_tests("machines", "profile", "followed_faults", "diagnose_scenarios"),
             *_tests("integration", "backlog"),
+            *_tests("e2e", "own_assistant"),
         ),
         images=("diagnosis",),
     ),

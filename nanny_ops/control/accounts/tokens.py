@@ -55,7 +55,9 @@ def add(tx: Tx, person: Person, request: TokenRequest, now: datetime) -> tuple[T
     if person.scopes is not None:  # else one could outlive its own expiry, or widen itself
         raise Forbidden("A token cannot create tokens for automation; sign in with a password.")
     if not request.scopes:
-        raise ValidationFailed("scopes: give at least one of read, patch, enrol and admin.", field="scopes")
+        raise ValidationFailed(
+            "scopes: give at least one of read, patch, enrol, admin and investigate.", field="scopes"
+        )
     if request.agent_id:
         raise ValidationFailed(
             "agent_id: only a token of the kind 'agent' belongs to an agent; set kind to 'agent'.", field="agent_id"

@@ -52,22 +52,34 @@ class Tool:
 
     def describe(self) -> ToolInfo:
         """Return the tool as the API lists it."""
-        schema = self.arguments.model_json_schema()
-        for part in (schema, *schema["properties"].values()):
-            part.pop("title", None)
-        purpose, read_only = (self.run.__doc__ or "").partition("\n")[0], self.execute is None
-        return ToolInfo(name=self.name, purpose=purpose, read_only=read_only, cost=self.cost, input_schema=schema)
+        return describe_tool(self.run, read_only=self.execute is None, cost=self.cost)
 
     def parse(self, arguments: object) -> Arguments:
         """Check arguments. Raises ValidationFailed."""
-        try:
-            return self.arguments.model_validate(arguments)
-        except ValidationError as error:
-            first = error.errors(include_input=False)[0]
-            name = plain(".".join(map(str, first["loc"])))[:64] or "arguments"
-            unknown = first["type"] == "extra_forbidden"
-            advice = f"{self.name} takes only {', '.join(self.arguments.model_fields)}" if unknown else first["msg"]
-            raise ValidationFailed(f"{name}: {advice}.", field=name) from None
+        parsed: Arguments = parse_arguments(self.run, arguments)
+        return parsed
+
+
+def describe_tool(run: Callable[..., object], *, read_only: bool, cost: str) -> ToolInfo:
+    """Return a function as the API lists it: by its name, its docstring, and the model of its parameter ``args``."""
+    schema = get_type_hints(run)["args"].model_json_schema()
+    for part in (schema, *schema["properties"].values()):
+        part.pop("title", None)
+    purpose = (run.__doc__ or "").partition("\n")[0]
+    return ToolInfo(name=run.__name__, purpose=purpose, read_only=read_only, cost=cost, input_schema=schema)
+
+
+def parse_arguments(run: Callable[..., object], arguments: object) -> Any:
+    """Return arguments as the model of a function's parameter ``args``. Raises ValidationFailed."""
+    model = get_type_hints(run)["args"]
+    try:
+        return model.model_validate(arguments)
+    except ValidationError as error:
+        first = error.errors(include_input=False)[0]
+        name = plain(".".join(map(str, first["loc"])))[:64] or "arguments"
+        unknown = first["type"] == "extra_forbidden"
+        advice = f"{run.__name__} takes only {', '.join(model.model_fields)}" if unknown else first["msg"]
+        raise ValidationFailed(f"{name}: {advice}.", field=name) from None
 
 
 def insufficient(reason: str, *sources: str) -> ToolResult:

@@ -22,7 +22,7 @@ from nanny_ops.control.investigations.context import with_changes
 from nanny_ops.control.investigations.model import Decision
 from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.investigations.step import check_step, limit_results, read_results
-from nanny_ops.control.investigations.transcripts import Transcript
+from nanny_ops.control.investigations.transcripts import ASSISTANT, Transcript
 from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -39,6 +39,8 @@ GRACE = timedelta(seconds=90)
 #: Characters that are kept of a system's description, and of a cause as the order's reason.
 DESCRIPTION_CAP, REASON_CAP = 16_000, 500
 ABANDONED = "The agent did not continue within the time limit."
+#: Ends the turns of an assistant's step, since an agent stops only at a diagnosis. It is not stored.
+STEP_ENDED = Diagnosis(root_cause="The assistant has the results of its step.", resolution_plan="", confidence="Low")
 
 
 @dataclass(frozen=True)
@@ -82,6 +84,8 @@ class Investigator:
             transcript = await self._update(transcript, partial(self._start, description=turn.content))
         elif step and step.permitted and (turn.number is None or turn.number >= transcript.turn):
             room = self.settings.investigation_max_bytes - transcript.output_bytes
+            if added := investigation_kind.spec_of(transcript.order).step:
+                room -= added.earlier_bytes
             results = await asyncio.to_thread(turn.read_results, turn.content, step.permitted)
             results = await asyncio.to_thread(limit_results, results, room)
             transcript = await self._update(
@@ -116,7 +120,7 @@ class Investigator:
         transcript, usage = await self.database.read(partial(_reload, known=transcript)), TokenUsage()
         while (answer := _answer(transcript, usage)) is None:  # repeats if a step is refused; the planner sets limits
             try:
-                decision = await self.planner.decide(transcript)
+                decision = await self._decide(transcript)
             except ModelFailed as error:
                 if not isinstance(error, ModelRateLimited):
                     decision = await self.planner.conclude(transcript, error.message)
@@ -125,6 +129,11 @@ class Investigator:
             transcript = await self._update(transcript, partial(self._store, decision=decision, uses_shell=uses_shell))
             usage = decision.usage
         return answer
+
+    async def _decide(self, transcript: Transcript) -> Decision:
+        if added := investigation_kind.spec_of(transcript.order).step:
+            return Decision(STEP_ENDED if transcript.steps else added.requested, ASSISTANT)
+        return await self.planner.decide(transcript)
 
     async def _update(self, known: Transcript, change: Callable[[Tx, Transcript], None]) -> Transcript:
         """Apply a change unless the investigation has ended or moved on; return its current transcript."""
@@ -163,6 +172,9 @@ class Investigator:
                 tx, transcript, check_step(transcript, content, decision.provider, now, uses_shell=uses_shell), now
             )
             return
+        if investigation_kind.spec_of(transcript.order).step:
+            transcript.order = _finish_step(tx, transcript, status, now)
+            return
         transcript.order = _finish(tx, transcript, content, decision.provider, status, now)
         if status is Status.COMPLETED:
             self.approvals.complete(tx, transcript.order, content, now)
@@ -172,7 +184,8 @@ def _authorize(tx: Tx, caller: Principal, investigation_id: str, turn: Turn) -> 
     order = investigation_kind.get(tx, caller, investigation_id)
     if isinstance(caller, Person):
         caller.require(order.team_id, "operator", "patch")
-        if order.claim or investigation_kind.spec_of(order).approval:
+        spec = investigation_kind.spec_of(order)
+        if order.claim or spec.approval or spec.step:
             raise Fenced("Only its agent may take the turns of this investigation.")
     if turn.uses_shell and order.status in ENDED:
         raise _ended_error(order)
@@ -187,6 +200,8 @@ def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
     if order.status in ENDED and order.status != Status.COMPLETED:
         raise _ended_error(order)
     content = investigation_kind.diagnosis_of(order) or (step.permitted if step else None)
+    if order.status == Status.COMPLETED and investigation_kind.spec_of(order).step:
+        content = STEP_ENDED
     return Answer(content, transcript.turn, usage, transcript.episode_id) if content else None
 
 
@@ -211,6 +226,14 @@ def _finish(
     return lifecycle.move(
         tx, transcript.order, status, now, outcome=outcome.value, reason=reason, result=to_builtins(result)
     )
+
+
+def _finish_step(tx: Tx, transcript: Transcript, status: Status, now: datetime) -> StoredOrder:
+    outcome, reason = Outcome.TIMED_OUT, ABANDONED
+    if status is Status.COMPLETED:
+        outcome, reason = Outcome.OK, f"{transcripts.summary(transcript.steps[0].results or StepResults())}."
+    result = {"provider": ASSISTANT, "steps": len(transcript.steps)}
+    return lifecycle.move(tx, transcript.order, status, now, outcome=outcome.value, reason=reason, result=result)
 
 
 def _reload(tx: Tx, known: Transcript) -> Transcript:

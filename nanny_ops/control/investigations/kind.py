@@ -24,7 +24,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.feature import INVESTIGATION
 from nanny_ops.protocol.agents.realtime import INVESTIGATIONS
-from nanny_ops.protocol.diagnosis import Diagnosis, Scope
+from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, Scope
 from nanny_ops.protocol.investigation import (
     DEFAULT_TIMEOUT,
     IN_PROGRESS,
@@ -53,6 +53,17 @@ class ApprovedAction:
 
 
 @dataclass(frozen=True, kw_only=True)
+class AssistantStep:
+    """A step that a person's own assistant adds to an investigation that has ended; see ``assisted``."""
+
+    investigation_id: str
+    number: int
+    requested: DiagnosticStep
+    #: The size of the output of all steps before it.
+    earlier_bytes: int
+
+
+@dataclass(frozen=True, kw_only=True)
 class InvestigationSpec:
     """The stored request of an investigation; release 0.1.0 stored no time limit."""
 
@@ -62,6 +73,8 @@ class InvestigationSpec:
     #: The action whose cause it checks once more before that is ordered, and whether it does so without a model.
     approval: ApprovedAction | None = None
     rules_only: bool = False
+    #: The only step of this order, which then has results but no diagnosis.
+    step: AssistantStep | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,6 +98,7 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
     id_prefix = "inv"
     request, result, response = InvestigationRequest, InvestigationReport, Investigation
     channel = INVESTIGATIONS
+    hidden = frozenset({"step"})  # only operators read the commands of an investigation
 
     def apply_settings(self, request: InvestigationRequest, settings: Settings) -> InvestigationRequest:
         """Return a request with the default time limit if it has none."""
@@ -148,6 +162,10 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         del now
         response = self.to_response(order)
         return replace(response, actions=[_current(tx, action) for action in response.actions])
+
+    def is_quiet(self, order: StoredOrder) -> bool:
+        """Return whether this is an assistant's step, whose end says nothing about its target."""
+        return spec_of(order).step is not None
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Name the most likely cause, if one was found."""

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from msgspec import to_builtins
 
@@ -84,6 +84,12 @@ class Planner:
         if verdict.causes and not decision.content.causes:  # a model adds to the findings; it cannot remove them
             return replace(decision, content=replace(verdict, partial=limit or verdict.partial), provider=RULES)
         return replace(decision, content=replace(combine(verdict, decision.content), partial=limit))
+
+    async def measures(self, transcript: Transcript) -> dict[str, Any]:
+        """Return what the probes have measured in the steps of the rules."""
+        from nanny_ops.diagnosis import engine
+
+        return await asyncio.to_thread(lambda: engine.measures(*self._inputs(transcript)))
 
     def _inputs(self, transcript: Transcript) -> tuple[str, Scope, list[StepResults], Sequence["Rule"]]:
         return transcript.question, transcript.scope, transcript.rule_results, self._rules

@@ -29,6 +29,12 @@ def targets_since(tx: Tx, team_id: str, created_by: str, since: datetime) -> set
     return {(row.agent_id, row.target) for row in tx.connection.execute(query)}
 
 
+def assistant_steps(tx: Tx, first: StoredOrder) -> list[StoredOrder]:
+    """Return the orders of the steps that assistants have added to an investigation."""
+    of_agent = (operations.c.agent_id == first.agent_id) & _INVESTIGATION
+    return _select(tx, of_agent & (operations.c.request["step", "investigation_id"].as_string() == first.id))
+
+
 def degraded_since(tx: Tx, since: datetime) -> list[StoredOrder]:
     """Return the patches of all teams that have ended since a time, and have left their target degraded."""
     ended = (operations.c.finished_at >= since) & (operations.c.verdict["level"].as_string() == "degraded")

@@ -22,6 +22,8 @@ from nanny_ops.protocol.watch import STEP
 
 #: The provider of steps and diagnoses that no model has written.
 RULES = "rules"
+#: The provider of a step that a person's own assistant has asked for.
+ASSISTANT = "assistant"
 #: Upper bound on the events of one type, and characters of a step's reasoning that followers see.
 MAX_EVENTS, REASON_CAP = 1000, 500
 
@@ -136,7 +138,7 @@ def add_results(tx: Tx, transcript: Transcript, results: StepResults, now: datet
         ebpf_results=[*results.ebpf_results, *step.refused.ebpf_results],
     )
     transcript.steps[-1] = replace(step, results=merged)
-    progress = _progress(step, "ok" if step.permitted else "failed", _summary(merged), now)
+    progress = _progress(step, "ok" if step.permitted else "failed", summary(merged), now)
     event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], now)
 
 
@@ -156,7 +158,8 @@ def _progress(step: InvestigationStep, outcome: str, reason: str, now: datetime)
     }
 
 
-def _summary(results: StepResults) -> str:
+def summary(results: StepResults) -> str:
+    """Say how many commands and traces of a step have run."""
     ran = {
         "commands": [result.status == "exited" for result in results.command_results],
         "traces": [result.success for result in results.ebpf_results],

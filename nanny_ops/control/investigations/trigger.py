@@ -54,8 +54,9 @@ def request_for(agent_id: str, target: str, issue: str) -> InvestigationRequest:
 
 
 def open_investigations(tx: Tx, agent_id: str) -> list[StoredOrder]:
-    """Return the investigations of an agent that have not ended."""
-    return [order for order in order_store.open_of(tx, agent_id) if order.kind == "investigation"]
+    """Return the investigations of an agent that have not ended, without the steps of assistants."""
+    found = [order for order in order_store.open_of(tx, agent_id) if order.kind == "investigation"]
+    return [order for order in found if investigation_kind.spec_of(order).step is None]
 
 
 def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:

@@ -114,7 +114,7 @@ def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
 
 def emit_to_fleet(tx: Tx, order: StoredOrder, happened: str, more: Callable[[], dict[str, Any]], now: datetime) -> None:
     """Emit a fleet's event about an order; ``more`` returns its further details."""
-    if order.created_by in QUIET or not order.agent_id:
+    if order.created_by in QUIET or not order.agent_id or find(order.kind).is_quiet(order):
         return
     agent = tx.found(("agent", order.agent_id), lambda: agent_store.find(tx, order.agent_id))
     if agent is None:

@@ -177,6 +177,11 @@ class OrderKind(Generic[Request, Result, Response]):
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Apply the side effects of an order's end, with or without a result."""
 
+    def is_quiet(self, order: StoredOrder) -> bool:
+        """Return whether the fleet gets no events about an order."""
+        del order
+        return False
+
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Return what the fleet's event of an order's end has beside the fields of every kind."""
         del order

@@ -216,6 +216,23 @@ async def test_an_mcp_proposal_waits_for_its_approval(user: httpx.Client, transp
     assert f"lxc:{vmid}" in user.get("/api/reboots").text
 
 
+@pytest.mark.parametrize("scopes", [None, ["read"], ["admin"], ["read", "patch"], ["read", "investigate"]])
+async def test_only_a_token_with_its_scope_has_the_tools_that_investigate(user: httpx.Client, scopes: Any) -> None:
+    if scopes:
+        token = user.post("/api/tokens", json={"name": "assistant", "scopes": scopes}).raise_for_status().json()
+        user.headers["Authorization"] = f"Bearer {token['token']}"
+    allowed = scopes == ["read", "investigate"]
+    async with over_http(user, "/mcp?propose=true") as client:
+        names = {tool.name for tool in (await client.list_tools()).tools}
+        refusal = (await client.call_tool("run_diagnostics", {"investigation_id": "inv-0"})).content[0].text
+    assert ("investigate" in names, "run_diagnostics" in names) == (allowed, allowed)
+    assert ("There is no investigation" if allowed else "--scope investigate") in refusal
+    assert user.post("/api/tools/investigate", json={}).status_code == (422 if allowed else 403)
+    assert user.post("/api/tools/investigate/proposals", json={}).status_code == 422
+    if allowed:
+        assert user.post("/api/reboots", json={"agent_id": NODES[0]}).status_code == 403
+
+
 async def test_compact_tool_list_is_a_third_of_the_size_and_still_works(user: httpx.Client) -> None:
     async with over_http(user, "/mcp") as whole, over_http(user, "/mcp?compact=true") as compact:
         lists = [await client.list_tools() for client in (whole, compact)]

@@ -1,6 +1,7 @@
 """The assistant's tools: list, call, and turn a call into a plan that awaits approval."""
 
 from dataclasses import asdict, dataclass
+from functools import partial
 from typing import Annotated, Any
 
 from fastapi import Body, Depends, Request
@@ -9,10 +10,12 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.assistant.run_state import Context
 from nanny_ops.control.chat.api import turn as turn_api
 from nanny_ops.control.chat.turn import Question
+from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.access import count_request
 from nanny_ops.control.http.caller import reader
 from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.investigations import assisted
 from nanny_ops.control.state import state_of
 from nanny_ops.control.support.limit import EXECUTION
 from nanny_ops.errors import ValidationFailed
@@ -37,25 +40,35 @@ class Toolbox:
     person: Person
 
     async def tools(self) -> list[ToolInfo]:
-        """Return all tools."""
-        from nanny_ops.control.assistant import registry
+        """Return the tools; those that investigate only for a token that was made for them."""
+        from nanny_ops.control.assistant import investigating, registry
 
-        return registry.describe()
+        return registry.describe() + (investigating.describe() if assisted.has_scope(self.person) else [])
 
     async def call(self, name: str, arguments: dict[str, Any]) -> ToolResult:
-        """Call a tool. Raises NotFound, ValidationFailed, Conflict."""
-        from nanny_ops.control.assistant import registry
+        """Call a tool. Raises Forbidden, NotFound, ValidationFailed, Conflict."""
+        from nanny_ops.control.assistant import investigating, registry
 
         control = state_of(self.request)
+        if name in investigating.TOOLS:
+            call = investigating.Call(
+                person=self.person,
+                database=control.database,
+                settings=control.settings,
+                clock=control.clock,
+                planner=control.investigator.planner,
+                place=partial(agent_query.place, control),
+            )
+            return await investigating.run(call, name, arguments)
         context = Context(database=control.database, settings=control.settings, clock=control.clock, person=self.person)
         return await registry.read(context, name, arguments)
 
     async def propose(self, name: str, arguments: dict[str, Any]) -> AgentAnswer:
         """Start a run with one call in a new thread, and return its plan. Raises as :meth:`call`, and RateLimited."""
-        from nanny_ops.control.assistant import registry
+        from nanny_ops.control.assistant import investigating, registry
 
         control = state_of(self.request)
-        if registry.find(name).execute is None:
+        if name in investigating.TOOLS or registry.find(name).execute is None:
             raise ValidationFailed(f"{name} only reads; call it with POST {router.prefix}/{name}.")
         await self.call(name, arguments)  # a refusal is the caller's error, not an answer in a thread
         admit(self.request.scope, control.limits.hit(EXECUTION, "execution", self.person.id))
@@ -80,7 +93,10 @@ async def list_tools(toolbox: Tools) -> list[ToolInfo]:
 
 @router.post("/{name}", responses=REFUSED)
 async def run_tool(name: str, toolbox: Tools, arguments: Arguments = None) -> ToolResult:
-    """Call a tool. Nothing is changed: a tool that is not read-only returns a preview of its actions."""
+    """Call a tool. Nothing is changed: a tool that is not read-only returns a preview of its actions.
+
+    ``investigate`` and ``run_diagnostics`` order read-only commands, and need a token with the scope investigate.
+    """
     return await toolbox.call(name, arguments or {})
 
 

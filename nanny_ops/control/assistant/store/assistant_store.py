@@ -54,10 +54,11 @@ def last_metrics(tx: Tx, agent_ids: Collection[str]) -> dict[str, bytes]:
 
 
 def orders_since(tx: Tx, teams: Collection[str], kind: str, since: datetime, limit: int) -> Sequence[Any]:
-    """Return the newest orders of a kind, without dry runs."""
+    """Return the newest orders of a kind, without dry runs and the steps of assistants."""
     columns = ("id", "agent_id", "target", "status", "outcome", "reason", "created_at", "verdict")
     chosen = operations.c.team_id.in_(teams) & (operations.c.kind == kind) & (operations.c.created_at >= since)
     chosen &= func.coalesce(operations.c.request["mode"].as_string(), "") != "dry-run"
+    chosen &= operations.c.request["step", "investigation_id"].as_string().is_(None)
     protect = func.coalesce(operations.c.request["protect"].as_string(), "none").label("protect")
     query = select(*(operations.c[name] for name in columns), protect, CAUSE.label("unprotected")).where(chosen)
     return tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(limit)).all()

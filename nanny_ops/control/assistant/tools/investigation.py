@@ -6,17 +6,19 @@ from typing import Annotated, Any
 from msgspec import convert
 from pydantic import Field
 
-from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Filter, Name
 from nanny_ops.control.assistant.tool import Tool, count, join_first
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.llm.placeholder import mask_text
+from nanny_ops.control.llm.secret import hide_secrets
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
+from nanny_ops.protocol.diagnosis import Cause
 from nanny_ops.protocol.investigation import MAX_ISSUE, MIN_ISSUE, InvestigationRequest
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED
@@ -45,8 +47,8 @@ class Note(InvestigationRef):
     text: Text
 
 
-def start_investigation(view: FleetView, args: Problem) -> ToolResult:
-    """Propose to find the cause of a problem with read-only commands on one host or guest."""
+def request_of(view: FleetView, args: Problem) -> tuple[Target, InvestigationRequest]:
+    """Return the selected target, and the request to investigate it. Raises NotFound, ValidationFailed, Conflict."""
     target, *others = args.machines(view)
     if others:
         raise ValidationFailed("Which host or guest should I investigate?", field="targets")
@@ -55,11 +57,15 @@ def start_investigation(view: FleetView, args: Problem) -> ToolResult:
     # Only its node can show why a guest is not running.
     on_node = bool(target.vmid) and not target.is_up
     issue = f"Guest {target.vmid}: {args.issue}" if on_node else args.issue
-    arguments = {
-        "agent_id": target.agent.id,
-        "vmid": "" if on_node else target.vmid or "",
-        "issue": issue[:MAX_ISSUE].ljust(MIN_ISSUE),
-    }
+    vmid = "" if on_node else target.vmid or ""
+    return target, InvestigationRequest(agent_id=target.agent.id, vmid=vmid, issue=issue[:MAX_ISSUE].ljust(MIN_ISSUE))
+
+
+def start_investigation(view: FleetView, args: Problem) -> ToolResult:
+    """Propose to find the cause of a problem with read-only commands on one host or guest."""
+    target, request = request_of(view, args)
+    arguments = {"agent_id": request.agent_id, "vmid": request.vmid, "issue": request.issue}
+    on_node = bool(target.vmid) and not request.vmid
     preview = f"Investigate {target.node if on_node else target.ref} with read-only commands"
     return replace(
         _proposal("start_investigation", target.ref, target.team_id, preview, arguments), subjects=[target.ref]
@@ -67,11 +73,12 @@ def start_investigation(view: FleetView, args: Problem) -> ToolResult:
 
 
 def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
-    """Show how far an investigation is, or its diagnosis and plan."""
+    """Show how far an investigation is, or its diagnosis with the evidence and the plan."""
     found = _find(view, args)
     target, diagnosis = view.of_order(found.agent_id, found.target), investigation_kind.diagnosis_of(found)
     name = f"The investigation of {target.ref if target else found.target}"
     rows: list[dict[str, Any]] = []
+    evidence: dict[str, Any] = {}
     if diagnosis:
         summary = (
             f"{name} has ended ({diagnosis.confidence.lower()} confidence). {diagnosis.root_cause} {diagnosis.partial}"
@@ -79,6 +86,9 @@ def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
         summary = f"{summary.strip()}\n\n{diagnosis.resolution_plan}"
         if leads := [lead.title for lead in diagnosis.leads if lead.title not in diagnosis.root_cause]:
             summary += "\n\nFurther leads, possibly intended or unrelated:\n" + "\n".join(leads)
+        if diagnosis.causes and (lines := diagnosis.causes[0].evidence):
+            summary += "\n\nEvidence:\n" + hide_secrets("\n".join(lines))
+        evidence = {"causes": _with_evidence(diagnosis.causes), "leads": _with_evidence(diagnosis.leads)}
     elif found.status in ENDED:
         summary = f"{name} has ended as {found.status}. {found.reason}"
     else:
@@ -86,7 +96,7 @@ def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
         rows = [{"step": step.number, "checks": step.requested.reasoning, "done": bool(step.results)} for step in steps]
         state = f"is running, {count(len(steps), 'step')} so far" if steps else "waits for its agent"
         summary = f"{name} {state}. Ask what it has found, or give it a hint."
-    figures = {"investigation_id": found.id, "status": found.status}
+    figures = {"investigation_id": found.id, "status": found.status, **evidence}
     subjects, sources = [target.ref] if target else [], [f"/api/investigations/{found.id}"]
     return ToolResult(summary=summary.strip(), rows=rows, figures=figures, subjects=subjects, sources=sources)
 
@@ -103,6 +113,13 @@ def stop_investigation(view: FleetView, args: InvestigationRef) -> ToolResult:
     """Propose to cancel a running investigation."""
     found = _require_open(_find(view, args))
     return _proposal("stop_investigation", found.id, found.team_id, f"Cancel {found.id}", {})
+
+
+def _with_evidence(causes: list[Cause]) -> list[dict[str, Any]]:
+    return [
+        {"title": hide_secrets(cause.title), "rule": cause.rule, "evidence": list(map(hide_secrets, cause.evidence))}
+        for cause in causes
+    ]
 
 
 def _find(view: FleetView, args: InvestigationRef) -> StoredOrder:

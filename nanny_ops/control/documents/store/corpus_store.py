@@ -142,6 +142,7 @@ def unindexed_investigations(tx: Tx, corpus: CorpusRow, routine: str, limit: int
     cause: ColumnElement[str] = operations.c.result["diagnosis", "causes", 0, "rule"].as_string()
     query = select(operations).filter_by(team_id=corpus.team_id, kind="investigation", status="completed")
     query = query.where(~indexed, (operations.c.created_by != routine) | cause.is_not(None))
+    query = query.where(operations.c.request["step", "investigation_id"].as_string().is_(None))  # it has no diagnosis
     return [StoredOrder(**row._mapping) for row in tx.connection.execute(query.limit(limit))]
 
 

@@ -56,7 +56,7 @@ options:
     description: The scopes of a token of kind V(operator).
     type: list
     elements: str
-    choices: [read, patch, enrol, admin]
+    choices: [read, patch, enrol, admin, investigate]
     default: []
   agent_id:
     description: The agent that a token of kind V(agent) authenticates.
@@ -131,7 +131,7 @@ SPEC = {
     "scopes": {
         "type": "list",
         "elements": "str",
-        "choices": ["read", "patch", "enrol", "admin"],
+        "choices": ["read", "patch", "enrol", "admin", "investigate"],
         "default": [],
     },
     "agent_id": {"type": "str"},

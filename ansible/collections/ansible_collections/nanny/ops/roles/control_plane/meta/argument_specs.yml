@@ -402,7 +402,7 @@ argument_specs:
         description: The scopes of the token.
         type: list
         elements: str
-        choices: [read, patch, enrol, admin]
+        choices: [read, patch, enrol, admin, investigate]
         default: [read, enrol, admin]
       control_plane_token_hosts:
         description: Inventory hosts to enroll with the token.
