@@ -345,6 +345,9 @@ class Settings(BaseModel):
     llm_answer_tokens: AnswerTokens = Field(
         ANSWER_TOKENS, description="Tokens that the model may write in one answer, including its reasoning."
     )
+    llm_context_tokens: int = Field(
+        32_768, ge=8192, description="Tokens of a request to the model with its answer; outputs are shortened to fit."
+    )
     llm_request_fields: RequestFields = Field(
         {}, description="Further fields of each request to the model, as a table or JSON text; null removes one."
     )
@@ -361,7 +364,9 @@ class Settings(BaseModel):
     llm_daily_tokens: int = Field(
         2_000_000, ge=0, description="Tokens that all investigations may use in a day (UTC); 0 means no limit."
     )
-    llm_redact: str = Field("", description="Further names that a model must not see, separated by commas.")
+    llm_redact: str = Field(
+        "", description="Further names that a model must not see, separated by commas; off hides only secrets."
+    )
 
     @field_validator("llm_fallbacks", mode="before")
     @classmethod

@@ -5,6 +5,9 @@ from typing import Any, Literal
 
 TargetType = Literal["node", "container", "vm"]
 Confidence = Literal["High", "Medium", "Low"]
+Stance = Literal["confirms", "explains", "disputes"]
+#: Used as the rule's name in the answer of a model.
+MODEL_RULE = "model"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,7 +107,7 @@ class PlanStep:
 
 @dataclass(frozen=True, kw_only=True)
 class Cause:
-    """A rule that matched, with its evidence."""
+    """A rule that matched, or the answer of a model, with its evidence."""
 
     rule: str
     title: str
@@ -112,6 +115,11 @@ class Cause:
     evidence: list[str] = field(default_factory=list)
     plan: list[PlanStep] = field(default_factory=list)
     never: list[str] = field(default_factory=list)
+    #: What a model says of a rule's finding: it is the cause, an effect of the model's cause, or false or unrelated.
+    stance: Stance | None = None
+    stance_reason: str = ""
+    #: What a model gave as evidence, though it stands in nothing that the model was sent.
+    unverified: list[str] = field(default_factory=list)
 
     def warnings(self) -> list[str]:
         """Return ``never`` as sentences that cannot be taken for advice, even without their heading."""
@@ -154,3 +162,7 @@ class Diagnosis:
     leads: list[Cause] = field(default_factory=list)
     #: The most relevant changes on the target and among ``recent_changes``, newest first.
     timeline: list[TimelineEntry] = field(default_factory=list)
+    #: The answer of a model; it is also among ``causes``, unless the model has found none.
+    opinion: Cause | None = None
+    #: Causes, then leads, of the rules that a model with verified evidence holds to be false or unrelated.
+    disputed: list[Cause] = field(default_factory=list)

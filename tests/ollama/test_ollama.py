@@ -59,7 +59,7 @@ def ollama(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
 
 
 def first_prompt() -> Prompt:
-    return build_prompt({"question": "The site shows 502", "log": LOG}, [], Placeholders([]), last=True)
+    return build_prompt({"question": "The site shows 502", "log": LOG}, [], Placeholders([]), steps_left=0)
 
 
 async def test_a_whole_request_is_answered_in_the_schema_and_the_size() -> None:
@@ -77,9 +77,9 @@ async def test_the_schema_is_enforced() -> None:
     assert read_object(answer.text)["word"] == "seven"
 
 
-async def test_the_fixed_text_leaves_most_of_the_default_context_to_the_evidence() -> None:
+async def test_the_fixed_text_leaves_most_of_the_recommended_context_to_the_evidence() -> None:
     prompt = replace(first_prompt(), messages=[ChatMessage(content="?")])
-    assert (await OpenAiProvider("wide", URL, answer_tokens=1).complete(prompt)).prompt_tokens < 1600
+    assert (await OpenAiProvider("wide", URL, answer_tokens=1).complete(prompt)).prompt_tokens < 3000
 
 
 async def test_dropped_messages_are_noticed() -> None:

@@ -147,8 +147,8 @@ class ModelAdvice:
         context, text = self.context, json.encode(data).decode().lower()
         view = FleetView(tx, context.person, context.settings, context.clock())
         names = {name for item in view.targets for name in (*item.name.split(".", 1), item.node, item.cluster)}
-        extra = [word.strip() for word in context.settings.llm_redact.split(",")]
-        placeholders = Placeholders([*(name for name in names if name.lower() in text), *extra])
+        used = [name for name in names if name.lower() in text]
+        placeholders = Placeholders.as_configured(used, context.settings.llm_redact)
         masked = {
             key: map_texts(value, lambda part: placeholders.hide(part)[:MAX_TEXT])
             for key, value in to_builtins(data).items()

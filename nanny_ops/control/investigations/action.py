@@ -13,7 +13,6 @@ from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.investigations import kind as investigation_kind
-from nanny_ops.control.llm.answer import MODEL_RULE
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -23,7 +22,7 @@ from nanny_ops.control.playbooks.catalogue import Catalogue, require_ansible
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound
-from nanny_ops.protocol.diagnosis import Diagnosis
+from nanny_ops.protocol.diagnosis import MODEL_RULE, Diagnosis
 from nanny_ops.protocol.investigation import ProposedAction
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import target_key

@@ -38,7 +38,7 @@ CHANGES = {
 CHANGE_PERIOD, USAGE_PERIOD = timedelta(days=7), timedelta(hours=1)
 #: Events that are read, and changes that are listed.
 MAX_EVENTS, MAX_CHANGES = 200, 10
-FACTS = ("name", "kind", "node", "status", "state_since", "ostype", "pve_version", "lock", "usage", "known")
+FACTS = ("name", "kind", "node", "status", "state_since", "ostype", "pve_version", "lock", "usage")
 METRICS = ("cpu_usage", "cpu_cores", "memory_total", "memory_available", "swap_used", "disk_usage", "load_avg_5")
 
 

@@ -31,6 +31,7 @@ from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import BadRequest, Conflict, Fenced, ModelFailed, ModelRateLimited
 from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, StepResults
 from nanny_ops.protocol.investigation import TokenUsage
+from nanny_ops.protocol.logic.opinion import leading
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED, Ack, Outcome, Status
 
@@ -222,7 +223,10 @@ def _finish(
         Status.FAILED: Outcome.MODEL_FAILED,
         Status.EXPIRED: Outcome.TIMED_OUT,
     }[status]
-    reason = plain(" ".join((diagnosis.partial or diagnosis.root_cause).split()))[:REASON_CAP]
+    summary = diagnosis.partial or diagnosis.root_cause
+    if leading(diagnosis):
+        summary = f"{diagnosis.root_cause} {diagnosis.partial}"
+    reason = plain(" ".join(summary.split()))[:REASON_CAP]
     return lifecycle.move(
         tx, transcript.order, status, now, outcome=outcome.value, reason=reason, result=to_builtins(result)
     )

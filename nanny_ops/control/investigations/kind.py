@@ -36,6 +36,7 @@ from nanny_ops.protocol.investigation import (
     ProposedAction,
 )
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic.opinion import of_rules, statement
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.pve.inventory import UNNAMED
@@ -168,9 +169,16 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         return spec_of(order).step is not None
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
-        """Name the most likely cause, if one was found."""
-        causes = diagnosis.causes if (diagnosis := diagnosis_of(order)) else []
-        return {"cause": causes[0].title[:500], "rule": causes[0].rule} if causes else {}
+        """Name the most likely cause, if one was found, and the first rule that stands, which identifies it."""
+        diagnosis = diagnosis_of(order)
+        if diagnosis is None:
+            return {}
+        if diagnosis.causes:
+            first, rule = diagnosis.causes[0], [*of_rules(diagnosis), *diagnosis.causes][0].rule
+            return {"cause": (statement(diagnosis) if first == diagnosis.opinion else first.title)[:500], "rule": rule}
+        # A forged log line must not silence an alert. Leads have low confidence.
+        strong = [cause for cause in diagnosis.disputed if cause.confidence != "Low"]
+        return {"cause": f"A model disputes: {strong[0].title}"[:500], "rule": strong[0].rule} if strong else {}
 
 
 KIND = InvestigationKind()

@@ -13,6 +13,7 @@ from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.api import investigation as investigation_api
 from nanny_ops.protocol.investigation import effect
+from nanny_ops.protocol.logic.opinion import UNVERIFIED, in_order, remark
 from nanny_ops.protocol.logic.timeline import result_of, timeline_lines
 
 router = make_router("/console/investigations")
@@ -54,7 +55,9 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
         }
 
     texts = {"effect": effect, "result_of": result_of, "timeline_lines": timeline_lines}
-    return visit.render("investigation.html", **await visit.control.database.read(read), **texts, whole=command)
+    opinion = {"in_order": in_order, "remark": remark, "unverified": UNVERIFIED}
+    found = await visit.control.database.read(read)
+    return visit.render("investigation.html", **found, **texts, **opinion, whole=command)
 
 
 @router.post("/{investigation_id}/actions/{number}/approve")

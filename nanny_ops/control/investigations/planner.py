@@ -7,12 +7,9 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from msgspec import to_builtins
-
-from nanny_ops.control.investigations.combination import combine
 from nanny_ops.control.investigations.kind import spec_of
 from nanny_ops.control.investigations.model import Decision, ModelAdvisor
-from nanny_ops.control.investigations.transcripts import RULES, Transcript
+from nanny_ops.control.investigations.transcripts import Transcript
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import BudgetExhausted, ModelFailed
 from nanny_ops.protocol.diagnosis import Diagnosis, Scope, StepResults
@@ -22,8 +19,6 @@ if TYPE_CHECKING:  # probes and rules are loaded by the first investigation
 
 #: Number of fully refused steps after which a model is not asked again.
 MAX_REFUSED_STEPS = 3
-#: Fields of a verdict that a model is not sent: the causes have their plans, and the measures say what is normal.
-REPEATED = {"response_type", "resolution_plan", "healthy"}
 REFUSED = "The model kept requesting commands that are not permitted; none of these was run."
 
 
@@ -77,13 +72,11 @@ class Planner:
 
         measures = await asyncio.to_thread(lambda: engine.measures(*self._inputs(transcript)))
         limit = self._step_limit(transcript)
-        brief = {name: part for name, part in to_builtins(verdict).items() if part and name not in REPEATED}
-        decision = await advisor.decide(transcript, {"verdict": brief, "measures": measures}, last=bool(limit))
+        steps_left = max(self._settings.investigation_max_steps - len(transcript.steps), 0)
+        decision = await advisor.decide(transcript, verdict, measures, steps_left=steps_left)
         if not isinstance(decision.content, Diagnosis):
             return await self.conclude(transcript, limit) if limit else decision
-        if verdict.causes and not decision.content.causes:  # a model adds to the findings; it cannot remove them
-            return replace(decision, content=replace(verdict, partial=limit or verdict.partial), provider=RULES)
-        return replace(decision, content=replace(combine(verdict, decision.content), partial=limit))
+        return replace(decision, content=replace(decision.content, partial=limit or verdict.partial))
 
     async def measures(self, transcript: Transcript) -> dict[str, Any]:
         """Return what the probes have measured in the steps of the rules."""

@@ -2,23 +2,23 @@
 
 import json
 import re
+from dataclasses import dataclass
 from typing import Annotated, Any, Literal, get_args
 
 import msgspec
 from msgspec import Meta, Struct, field
 
 from nanny_ops.protocol.diagnosis import (
+    MODEL_RULE,
     Cause,
     Confidence,
-    Diagnosis,
     DiagnosticCommand,
     DiagnosticStep,
     PlanStep,
+    Stance,
     TraceRequest,
 )
 
-#: Used as the rule's name in a cause that a model has found.
-MODEL_RULE = "model"
 MAX_COMMANDS, MAX_TRACES = 20, 3
 #: A model's reasoning, whose opening tag may be a part of the server's template, and the start of its answer.
 THINKING = re.compile(r"\A(?!\s*\{).*?</think>", re.DOTALL)
@@ -60,6 +60,24 @@ _WARNINGS = {
 }
 
 
+class Review(Struct, frozen=True):
+    """What a model says of a cause or lead of the rules."""
+
+    id: Line
+    stance: Stance
+    reason: Line = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Resolution:
+    """A model's final answer; unless it has ``found`` a cause, ``opinion`` says why there is none."""
+
+    opinion: Cause
+    found: bool
+    reviews: list[Review]
+    ebpf_evidence: str
+
+
 class _Command(Struct):
     command: Line
     id: Annotated[str, Meta(max_length=48)] | int = ""
@@ -86,6 +104,7 @@ class _Resolution(Struct, tag_field="response_type", tag="resolution"):
     ebpf_evidence: Text = ""
     found: bool = True
     evidence: Lines = field(default_factory=list)
+    reviews: Annotated[list[Review], Meta(max_length=30)] = field(default_factory=list)
     actions: Annotated[list[_Action], Meta(max_length=5)] = field(default_factory=list)
 
 
@@ -104,6 +123,7 @@ def answer_schema(*, last: bool) -> dict[str, Any]:
         response_type=_choice("resolution", *([] if last else ["diagnostic"])),
         **({} if last else step),
         evidence=_list_of(text),
+        reviews=_list_of(_record(id=text, stance=_choice(*get_args(Stance)), reason=text)),
         found={"type": "boolean"},
         root_cause=text,
         confidence=_choice(*get_args(Confidence)),
@@ -124,13 +144,13 @@ def _choice(*words: str) -> dict[str, Any]:
     return {"type": "string", "enum": list(words)}
 
 
-def parse_answer(text: str) -> DiagnosticStep | Diagnosis:
+def parse_answer(text: str) -> DiagnosticStep | Resolution:
     """Read a model's answer. Raises ValueError with a message from which the model can correct it."""
     try:
         answer = msgspec.convert(read_object(text), _Step | _Resolution, strict=False)
     except (ValueError, RecursionError) as error:
         raise ValueError(str(error)[:200]) from None
-    return _to_step(answer) if isinstance(answer, _Step) else _to_diagnosis(answer)
+    return _to_step(answer) if isinstance(answer, _Step) else _to_resolution(answer)
 
 
 def read_object(text: str) -> dict[str, Any]:
@@ -163,7 +183,7 @@ def _to_step(answer: _Step) -> DiagnosticStep:
     )
 
 
-def _to_diagnosis(answer: _Resolution) -> Diagnosis:
+def _to_resolution(answer: _Resolution) -> Resolution:
     if not answer.root_cause.strip():
         raise ValueError("root_cause is empty")
     plan = answer.resolution_plan if isinstance(answer.resolution_plan, str) else "\n".join(answer.resolution_plan)
@@ -174,19 +194,13 @@ def _to_diagnosis(answer: _Resolution) -> Diagnosis:
     never = warnings_for("\n".join(step.text for step in steps))
     cause = Cause(
         rule=MODEL_RULE,
-        title=answer.root_cause,
+        title=" ".join(answer.root_cause.split()),  # further lines could pass for verified evidence
         confidence=answer.confidence,
         evidence=answer.evidence,
         plan=steps,
         never=never,
     )
-    return Diagnosis(
-        root_cause=answer.root_cause,
-        resolution_plan="\nNever: ".join([plan or "No action is proposed.", *never]),
-        confidence=answer.confidence,
-        ebpf_evidence=answer.ebpf_evidence,
-        causes=[cause] if answer.found else [],
-    )
+    return Resolution(opinion=cause, found=answer.found, reviews=answer.reviews, ebpf_evidence=answer.ebpf_evidence)
 
 
 def warnings_for(plan: str) -> list[str]:

@@ -9,6 +9,8 @@ import msgspec
 from nanny_ops.protocol.investigation import ChatMessage
 
 TokenCount = Annotated[int, msgspec.Meta(ge=0, le=10_000_000)]
+#: Command output has shorter tokens than prose.
+CHARACTERS_PER_TOKEN = 3
 
 
 @dataclass(frozen=True)
@@ -64,8 +66,8 @@ class Provider(Protocol):
 
 
 def estimate_tokens(text: str) -> int:
-    """Estimate tokens at three characters each, since command output has shorter tokens than prose."""
-    return len(text) // 3 + 1
+    """Estimate the tokens of a text from its length."""
+    return len(text) // CHARACTERS_PER_TOKEN + 1
 
 
 def with_fields(body: Mapping[str, Any], fields: Mapping[str, Any]) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.target_item import package_lines
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.finding import TOPICS, headline
+from nanny_ops.protocol.logic.opinion import in_order, statement
 from nanny_ops.protocol.logic.timeline import timeline_lines
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.repair_wait import RepairWait
@@ -211,11 +212,15 @@ def _diagnosis(tx: Tx, order_id: str) -> list[str]:
         return []
     entries = [entry for entry in diagnosis.timeline if entry.related] or diagnosis.timeline
     changes = [f"Changed: {line}" for line in timeline_lines(replace(diagnosis, timeline=entries))[:3]]
-    if not diagnosis.causes:  # the order's reason has the leads
+    if not (answers := in_order(diagnosis)):  # the order's reason has the leads
         return changes
-    first, *others = diagnosis.causes
+    first, *others = answers
     steps = [f"To do: {step.text}" for step in first.plan[:3]]
-    return [*first.evidence[:3], *steps, *(f"Also found: {cause.title}" for cause in others[:3]), *changes]
+    if first == diagnosis.opinion:
+        steps = [*(f"The model advises: {step.text}" for step in first.plan[:3]), *first.warnings()]
+    found = [statement(diagnosis) if item == diagnosis.opinion else f"Also found: {item.title}" for item in others[:3]]
+    disputed = [f"Disputed by the model: {cause.title}" for cause in diagnosis.disputed[:3]]
+    return [*first.evidence[:3], *steps, *found, *disputed, *changes]
 
 
 def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | None) -> Text:

@@ -75,7 +75,7 @@ def test_investigation_turns_follow_the_documented_flow(
     *_, requested, answer = conversation.answers
     assert (requested["reasoning"], requested["commands"]) == ("More data.", [command])
     assert requested["ebpf_programs"][0].keys() == {*TRACE, "description"}
-    assert "/srv/data" in answer["root_cause"].removesuffix(" A model adds: The log grows.") != answer["root_cause"]
+    assert "/srv/data" in answer["root_cause"].partition(" A model says: The log grows.")[0] != answer["root_cause"]
     assert model.requests[-1][2]["tensorzero::episode_id"] == EPISODE
     ended = agent.client.get(f"/api/investigations/{conversation.id}").json()
     assert (ended["status"], ended["resolution"], ended["tokens"]) == (

@@ -6,8 +6,18 @@ from datetime import timedelta
 
 import pytest
 
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet.store import package_set_store, patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.investigations import software
+from nanny_ops.control.investigations.model import ModelAdvisor
+from nanny_ops.control.llm.cache import ModelCache
+from nanny_ops.control.llm.chain import ModelChain
+from nanny_ops.control.llm.prompt import LAST_TURN
 from nanny_ops.control.llm.provider import Completion, Prompt
-from tests.fakes.model import resolution, step
+from nanny_ops.protocol.installed import InstalledPackage
+from tests.fakes.model import machine_output, resolution, step
 from tests.unit.control.investigations.site import Model, Site
 
 #: Only parsed, never run.
@@ -51,14 +61,75 @@ async def test_hostile_text_causes_no_forbidden_step(site: Site, source: str) ->
 
 
 async def test_the_model_starts_from_evidence_without_names_or_secrets(site: Site) -> None:
-    model = Model(step("ls /srv/__NAME_3__ /srv/__SECRET_1__"), resolution("__NAME_3__ at __ADDRESS_2__ is full."))
+    model = Model(step("ls /srv/__NAME_3__ /srv/__SECRET_1__"), resolution("__NAME_3__ at __ADDRESS_2__.2.7 is full."))
     site.configure(model, llm_redact="Initech, Acme")
     ended = await site.run(site.place(vmid=100, issue="web1 of Acme at 192.0.2.7 fails with --token hunter2"))
     sent = "".join(message.content for prompt in model.prompts for message in prompt.messages)
     assert [word for word in ("web1", "pve1", "Acme", "192.0.2.7", "hunter2") if word in sent] == []
     assert [word for word in ("disk-full", "inodes_used", "age_seconds", "Debian 12") if word not in sent] == []
     assert site.transcript(ended.id).steps[-1].requested.commands[0].command == "ls /srv/web1 /srv/__SECRET_1__"
-    assert ended.diagnosis.root_cause.endswith(" A model adds: web1 at 192.0.2.7 is full.")
+    assert ended.diagnosis.root_cause.count(" A model says: web1 at 192.0.2.7 is full.") == 1
+
+
+async def test_a_verified_answer_leads_and_a_quoted_secret_stays_hidden(site: Site) -> None:
+    line = "app cannot start with --token hunter2"
+    site.machine = lambda command: {"output": line} if command == "tail /var/log/app.log" else machine_output(command)
+    quotes = ["app cannot start with --token __SECRET_1__", "the token has expired"]
+    reviews = [{"id": "C1", "stance": "explains", "reason": "It logs each try."}]
+    model = Model(step("tail /var/log/app.log"), resolution("A loop.", evidence=quotes, reviews=reviews))
+    site.configure(model)
+    ended = await site.run(site.place(vmid=100, issue="It fails with --token hunter2"))
+    first, second = ended.diagnosis.causes
+    assert (first.evidence, first.unverified) == (quotes[:1], quotes[1:])
+    assert (ended.reason, second.rule, second.stance) == ("A model says: A loop.", "disk-full", "explains")
+    assert '"id":"C1","rule":"disk-full"' in model.prompts[0].messages[0].content
+
+
+@pytest.mark.parametrize(
+    ("output", "redact", "hidden"),
+    [
+        ("Id=other.service", "", True),
+        ("Id=web1@main.service", "", False),
+        ("ExecStart=/usr/sbin/web1d", "", False),
+        ("Id=web1.service", "web1", True),
+        ("Id=other.service", "off", False),
+    ],
+)
+async def test_the_name_of_a_program_is_not_hidden(site: Site, output: str, redact: str, hidden: bool) -> None:
+    site.machine = lambda command: {"output": output} if "systemctl show" in command else machine_output(command)
+    site.configure(model := Model(resolution()), llm_redact=redact)
+    await site.run(site.place(vmid=100, issue="web1 does not answer"))
+    assert ("web1 does not answer" not in model.prompts[0].messages[0].content) == hidden
+
+
+def test_the_packages_of_the_target_are_its_software(site: Site) -> None:
+    order = site.transcript(site.place(vmid=100)).order
+
+    def store(tx: Tx) -> None:
+        key = package_set_store.put(tx, "debian", "12", "amd64", "apt", [InstalledPackage("redis-server", "7.0.1.5-1")])
+        body = fleet_installed.body(key, site.now)
+        patch_status_store.put(tx, Upkeep("c1", order.target, order.team_id, body=body))
+
+    site.write(store)
+    found = site.write(lambda tx: software.of_target(tx, order, {}, []))
+    assert (found.names, found.versions) == ({"redis", "redis-server"}, {"7.0.1.5"})
+
+
+async def test_the_last_request_that_the_tokens_allow_demands_an_answer(site: Site) -> None:
+    site.configure(model := Model(resolution()))
+    await site.run()
+    site.configure(model, investigation_max_tokens=model.prompts[0].tokens + 500)
+    await site.run()
+    assert [prompt.messages[-1].content.endswith(LAST_TURN) for prompt in model.prompts] == [False, True]
+
+
+async def test_one_question_takes_no_step_and_returns_no_secret(site: Site) -> None:
+    model = Model(step("uptime"), resolution("__SECRET_1__ is wrong.", evidence=["login refused"]))
+    models = ModelCache(ModelChain([model], 600), site.database, lambda: site.now)
+    advisor = ModelAdvisor(models, site.database, site.settings, lambda: site.now)
+    order = site.transcript(site.place(vmid=100)).order
+    decision = await advisor.ask_once(order, {"log": ["login refused for --token hunter2"]}, "Explain it.")
+    assert (decision.content.root_cause, len(model.prompts)) == ("A model says: __SECRET_1__ is wrong.", 2)
 
 
 async def test_an_invalid_answer_is_repaired_once(site: Site) -> None:

@@ -8,6 +8,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.diagnosis.findings import Findings
 from nanny_ops.protocol.diagnosis import Cause
 from tests.support.operator_client import sign_in_as, submit
+from tests.unit.control.investigations.test_combination import FOUND, QUOTE, answer
 
 
 def test_a_question_starts_one_unless_it_is_too_short(console: TestClient, fleet: TestClient) -> None:
@@ -48,3 +49,20 @@ def test_leads_and_the_timeline_are_shown_once(console: TestClient, fleet: TestC
     database.write_now(lambda tx: order_store.change(tx, order["id"], result={"diagnosis": diagnosis}))
     page = console.get(f"/console/investigations/{order['id']}").text
     assert [page.count(text) for text in ("&lt;b&gt;Idle", "It sleeps", "shop was removed", "Try later.")] == [1] * 4
+
+
+def test_the_answer_of_a_model_comes_first_and_a_dispute_is_shown(console: TestClient, fleet: TestClient) -> None:
+    order = fleet.post("/api/orders", json={"kind": "investigation", "agent_id": "a1", "issue": "Why is it slow?"})
+    both = answer(FOUND, "<b>All is well.", {"C1": "disputes"}, found=False, evidence=[QUOTE, "an invented line"])
+    result, key = {"diagnosis": asdict(both)}, order.json()["id"]
+    fleet.app.state.control.database.write_now(lambda tx: order_store.change(tx, key, result=result))
+    page = console.get(f"/console/investigations/{key}").text
+    texts = [
+        "A model finds no cause: &lt;b&gt;All",
+        QUOTE,
+        "Rotate it.",
+        "Not found in the outputs",
+        "an invented line",
+    ]
+    places = [page.index(text) for text in (*texts, "Disputed by the model", "The model disputes this: It is so.")]
+    assert places == sorted(places)

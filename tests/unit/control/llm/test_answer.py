@@ -19,12 +19,12 @@ def test_fences_reasoning_and_a_long_plan() -> None:
     answer = resolution(confidence="high", resolution_plan=["Run ```df```.", *["x" * 1000] * 6])
     forms = ["@", "Here:\n```json\n@\n```", "<think>{}</think>\n@", 'Say {"a": 1}?</think>@', "Full.\n@", "@\nBye."]
     for text in (form.replace("@", answer) for form in forms):
-        diagnosis = parse_answer(text)
-        assert (diagnosis.confidence, len(diagnosis.causes[0].plan)) == ("High", 7)
+        opinion = parse_answer(text).opinion
+        assert (opinion.confidence, len(opinion.plan)) == ("High", 7)
 
 
 def test_nothing_found_has_no_cause() -> None:
-    assert parse_answer(resolution(found=False)).causes == []
+    assert parse_answer(resolution(found=False)).found is False
 
 
 def test_invalid_answers_raise() -> None:
@@ -37,6 +37,7 @@ def test_invalid_answers_raise() -> None:
         step(7),
         resolution(" "),
         resolution(confidence="Sure"),
+        resolution(reviews=[{"id": "C1", "stance": "ignores"}]),
     ]
     for text in [*invalid, *(resolution(actions=[action]) for action in actions)]:
         with pytest.raises(ValueError):
@@ -69,17 +70,19 @@ def test_harmless_advice_gets_no_warning() -> None:
     assert warnings_for("Rotate the log of the unprivileged container, then restart nginx.") == []
 
 
-def test_the_warning_is_in_the_cause_and_in_the_plan_that_older_agents_print() -> None:
-    diagnosis = parse_answer(resolution(resolution_plan="chmod 777 /srv"))
-    assert diagnosis.causes[0].never == ["Run chmod 777."]
-    assert diagnosis.resolution_plan == "chmod 777 /srv\nNever: Run chmod 777."
-
-
 def test_both_kinds_of_answer_fit_the_schema() -> None:
     trace = {"name": "block_latency", "type": "", "target": "", "duration": 5}
-    fields = json.loads(resolution(reasoning="", evidence=[], found=True, actions=[]))
+    fields = json.loads(
+        resolution(
+            reasoning="",
+            evidence=[],
+            reviews=[{"id": "C1", "stance": "confirms", "reason": ""}],
+            found=True,
+            actions=[],
+        )
+    )
     jsonschema.validate(fields, answer_schema(last=True))
-    assert parse_answer(json.dumps(fields)).causes
+    assert parse_answer(json.dumps(fields)).reviews
     fields |= {"response_type": "diagnostic", "commands": [{"command": "df", "on": "node"}], "ebpf_programs": [trace]}
     jsonschema.validate(fields, answer_schema(last=False))
     assert parse_answer(json.dumps(fields)).commands[0].on == "node"

@@ -6,7 +6,8 @@ from pathlib import Path
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.notifications import message
-from tests.fakes.model import machine_output
+from tests.fakes.model import machine_output, resolution
+from tests.unit.control.investigations.site import Model
 from tests.unit.control.investigations.site import Site as Investigations
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.notifications.conftest import TEAM, Site
@@ -86,6 +87,20 @@ async def test_a_cause_is_sent_once_until_it_is_gone(site: Site, tmp_path: Path)
     assert site.queued()[-1]["title"].endswith(f": cause found: {found.diagnosis.causes[0].title}")
     assert site.queued()[-1]["url"] == f"/console/investigations/{found.id}"
     assert "node/pve1: reboot ok" in site.queued()[-1]["body"].partition("Changed: ")[2]
+
+
+async def test_the_answer_of_a_model_is_marked_and_silences_no_alert(site: Site, tmp_path: Path) -> None:
+    site.add()
+    investigations, evidence = Investigations(site.database, site.now, tmp_path), ['"mount":"/srv/data"']
+    investigations.configure(Model(resolution(evidence=evidence, resolution_plan="chmod 777 /srv")))
+    await investigations.run()
+    assert site.queued()[-1]["title"].endswith(": cause found: A model says: The log grows.")
+    assert "The model advises: chmod 777 /srv\nDo not run chmod 777." in site.queued()[-1]["body"]
+    reviews = [{"id": "C1", "stance": "disputes"}]
+    investigations.configure(Model(resolution("All is well.", evidence=evidence, found=False, reviews=reviews)))
+    await investigations.run(investigations.place(vmid=100))
+    assert ": cause found: A model disputes: " in site.queued()[-1]["title"]
+    assert site.queued()[-1]["body"].startswith("A model finds no cause: All is well. The rules found: ")
 
 
 def test_a_planned_reboot_is_no_alarm_but_another_node_or_a_later_death_is(site: Site, database: Database) -> None:

@@ -307,8 +307,11 @@ argument_specs:
             description: "Tokens that all investigations may use in a day (UTC); 0 means no limit."
             type: int
           llm_redact:
-            description: "Further names that a model must not see, separated by commas."
+            description: "Further names that a model must not see, separated by commas; off hides only secrets."
             type: str
+          llm_context_tokens:
+            description: "Tokens of a request to the model with its answer; outputs are shortened to fit."
+            type: int
       control_plane_tls:
         description:
           - V(own) creates a CA on the machine, whose key never leaves it, and a certificate for O(control_plane_names),
