@@ -129,7 +129,11 @@ SHARDS = (
     ),
     Shard(
         "diagnosis",
-        covers=(*_source("diagnosis", "machine/investigation", "patch_scripts/profile.sh"), "tests/diagnosis_faults"),
+        covers=(
+            *_source("diagnosis", "machine/investigation", "patch_scripts/profile.sh"),
+            *_control("assistant/investigating.py", "investigations/assisted.py"),
+            "tests/diagnosis_faults",
+        ),
         files=(
             *_tests("machines", "profile", "followed_faults", "diagnose_scenarios"),
             *_tests("integration", "backlog"),

@@ -68,9 +68,7 @@ class Planner:
         return Decision(await asyncio.to_thread(lambda: engine.conclude(*self._inputs(transcript), partial=reason)))
 
     async def _ask_model(self, advisor: ModelAdvisor, transcript: Transcript, verdict: Diagnosis) -> Decision:
-        from nanny_ops.diagnosis import engine
-
-        measures = await asyncio.to_thread(lambda: engine.measures(*self._inputs(transcript)))
+        measures = await self.measures(transcript)
         limit = self._step_limit(transcript)
         steps_left = max(self._settings.investigation_max_steps - len(transcript.steps), 0)
         decision = await advisor.decide(transcript, verdict, measures, steps_left=steps_left)

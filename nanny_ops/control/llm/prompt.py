@@ -161,20 +161,20 @@ def _block(name: str, value: Any, cap: int) -> str:
 
 def _json(value: Any, cap: int) -> str:
     # No text can close the data block if it has no angle brackets.
-    return json.dumps(_cut(value, cap), separators=(",", ":")).replace("<", "\\u003c").replace(">", "\\u003e")
+    return json.dumps(cut(value, cap), separators=(",", ":")).replace("<", "\\u003c").replace(">", "\\u003e")
 
 
-def _cut(value: Any, cap: int, name: str = "") -> Any:
+def cut(value: Any, cap: int, name: str = "") -> Any:
     """Shorten the texts of a JSON value and, below the usual limit, its lists; what is shortened says so."""
     if isinstance(value, str):
         return value if name == "command" else shorten(value, cap)
     if isinstance(value, list):
         is_whole = cap >= TEXT_CAP or name in _WHOLE_LISTS
-        items = [_cut(item, cap) for item in (value if is_whole else value[: cap // CHARACTERS_PER_ITEM + 1])]
+        items = [cut(item, cap) for item in (value if is_whole else value[: cap // CHARACTERS_PER_ITEM + 1])]
         return items if len(items) == len(value) else [*items, f"[{len(value) - len(items)} more omitted]"]
     if not isinstance(value, dict):
         return value
-    fields = {key: _cut(item, cap, key) for key, item in value.items() if key != "duration_ms" and item != ""}
+    fields = {key: cut(item, cap, key) for key, item in value.items() if key != "duration_ms" and item != ""}
     if "truncated" in fields and fields.get("output", "") != value.get("output", ""):
         fields["truncated"] = True
     return fields

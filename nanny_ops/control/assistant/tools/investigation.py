@@ -12,14 +12,15 @@ from nanny_ops.control.assistant.target_filter import Filter, Name
 from nanny_ops.control.assistant.tool import Tool, count, join_first
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
-from nanny_ops.control.llm.placeholder import mask_text
+from nanny_ops.control.llm.placeholder import map_texts, mask_text
 from nanny_ops.control.llm.secret import hide_secrets
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
-from nanny_ops.protocol.diagnosis import Cause
+from nanny_ops.protocol.diagnosis import Cause, Diagnosis
 from nanny_ops.protocol.investigation import MAX_ISSUE, MIN_ISSUE, InvestigationRequest
+from nanny_ops.protocol.logic.opinion import in_order, remark, statement
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED
 from nanny_ops.protocol.text.clock import EPOCH
@@ -86,9 +87,11 @@ def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
         summary = f"{summary.strip()}\n\n{diagnosis.resolution_plan}"
         if leads := [lead.title for lead in diagnosis.leads if lead.title not in diagnosis.root_cause]:
             summary += "\n\nFurther leads, possibly intended or unrelated:\n" + "\n".join(leads)
-        if diagnosis.causes and (lines := diagnosis.causes[0].evidence):
-            summary += "\n\nEvidence:\n" + hide_secrets("\n".join(lines))
-        evidence = {"causes": _with_evidence(diagnosis.causes), "leads": _with_evidence(diagnosis.leads)}
+        causes = in_order(diagnosis)
+        if causes and causes[0].evidence:
+            summary += "\n\nEvidence:\n" + hide_secrets("\n".join(causes[0].evidence))
+        parts = {"causes": causes, "leads": diagnosis.leads, "disputed": diagnosis.disputed}
+        evidence = {key: [_with_evidence(diagnosis, cause) for cause in part] for key, part in parts.items()}
     elif found.status in ENDED:
         summary = f"{name} has ended as {found.status}. {found.reason}"
     else:
@@ -115,11 +118,10 @@ def stop_investigation(view: FleetView, args: InvestigationRef) -> ToolResult:
     return _proposal("stop_investigation", found.id, found.team_id, f"Cancel {found.id}", {})
 
 
-def _with_evidence(causes: list[Cause]) -> list[dict[str, Any]]:
-    return [
-        {"title": hide_secrets(cause.title), "rule": cause.rule, "evidence": list(map(hide_secrets, cause.evidence))}
-        for cause in causes
-    ]
+def _with_evidence(diagnosis: Diagnosis, cause: Cause) -> Any:
+    title = statement(diagnosis) if cause == diagnosis.opinion else cause.title
+    shown = {"title": title, "rule": cause.rule, "evidence": cause.evidence, "remark": remark(diagnosis, cause)}
+    return map_texts(shown, hide_secrets)
 
 
 def _find(view: FleetView, args: InvestigationRef) -> StoredOrder:

@@ -10,7 +10,7 @@ import pytest
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import audit_store
-from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.assistant import investigating, registry
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events import fleet_events
@@ -235,3 +235,13 @@ async def test_bad_arguments_are_named(site: Site) -> None:
         with pytest.raises(ValidationFailed):
             await call(site, tool, **arguments)
     assert site.orders("investigation") == []
+
+
+async def test_the_policy_of_the_node_holds_for_each_step(site: Site) -> None:
+    key = await begin(site)
+    policy = {"file": "/etc/nanny-agent/policy.toml", "operations": ["patch"]}
+    site.write(lambda tx: policy_store.put(tx, {"agent_id": AGENT.id, "team_id": TEAM, "body": policy, "at": site.now}))
+    with pytest.raises(Conflict, match="orders of the kind investigation"):
+        await step(site, key, "uptime")
+    with pytest.raises(Conflict, match="orders of the kind investigation"):
+        await call(site, "investigate", **QUESTION)
