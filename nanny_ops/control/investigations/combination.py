@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from nanny_ops.control.llm.answer import Resolution, Review
-from nanny_ops.protocol.diagnosis import Cause, Diagnosis
+from nanny_ops.protocol.diagnosis import Cause, Diagnosis, Stance
 from nanny_ops.protocol.logic.opinion import leading, of_rules, remark, sentence, statement
 from nanny_ops.protocol.logic.timeline import LEAD, plan_of, with_timeline
 
@@ -64,7 +64,7 @@ def _with_review(item: Cause, review: Review | None, *, found: bool) -> Cause:
     if review is None:
         return item
     # Without a cause of which it could be an effect, a finding is explained as harmless.
-    stance = "disputes" if review.stance == "explains" and not found else review.stance
+    stance: Stance = "disputes" if review.stance == "explains" and not found else review.stance
     return replace(item, stance=stance, stance_reason=" ".join(review.reason.split()))
 
 

@@ -12,6 +12,8 @@ MAX_ENTRIES, MAX_OF_KIND = 8, 2
 LEAD = "Possibly intended or unrelated:"
 #: Begins the plan of the first lead, which ends such an answer's own plan.
 LEAD_PLAN = "\nIf the first lead is the problem:\n"
+#: Earlier releases stored a model's answer only after the leads, behind these words.
+_MODEL_ADDS = " A model adds: "
 _HEADING = "\n\nWhat changed:\n"
 
 
@@ -45,4 +47,5 @@ def result_of(diagnosis: Diagnosis) -> tuple[str, str]:
     """Return ``root_cause`` and ``resolution_plan`` for a view that shows the timeline and the leads by themselves."""
     if not diagnosis.leads:
         return diagnosis.root_cause, plan_of(diagnosis)
-    return diagnosis.root_cause.partition(f" {LEAD}")[0], plan_of(diagnosis).partition(LEAD_PLAN)[0]
+    of_rules, mark, of_model = diagnosis.root_cause.partition(_MODEL_ADDS)
+    return of_rules.partition(f" {LEAD}")[0] + mark + of_model, plan_of(diagnosis).partition(LEAD_PLAN)[0]

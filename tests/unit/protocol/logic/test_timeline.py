@@ -1,7 +1,9 @@
 """Which changes a timeline keeps."""
 
-from nanny_ops.protocol.diagnosis import Diagnosis, TimelineEntry
-from nanny_ops.protocol.logic.timeline import MAX_ENTRIES, plan_of, with_timeline
+from dataclasses import replace
+
+from nanny_ops.protocol.diagnosis import Cause, Diagnosis, TimelineEntry
+from nanny_ops.protocol.logic.timeline import LEAD, MAX_ENTRIES, plan_of, result_of, with_timeline
 
 ANSWER = Diagnosis(root_cause="No cause found.", resolution_plan="Try later.", confidence="Low")
 
@@ -20,3 +22,9 @@ def test_the_plan_ends_with_the_timeline_once() -> None:
     merged = with_timeline(with_timeline(ANSWER, [entry(1, "boot")]), [entry(2, "event")])
     assert merged.resolution_plan.endswith(".\n\nWhat changed:\n2026-01-02 02:00 UTC event\n2026-01-01 02:00 UTC boot")
     assert (plan_of(merged), with_timeline(ANSWER, [])) == ("Try later.", ANSWER)
+
+
+def test_the_answer_of_a_model_that_an_earlier_release_has_stored_is_shown() -> None:
+    lead = Cause(rule="idle", title="Idle", confidence="Low")
+    stored = replace(ANSWER, root_cause=f"No cause found. {LEAD} Idle. A model adds: All is well.", leads=[lead])
+    assert result_of(stored)[0] == "No cause found. A model adds: All is well."
