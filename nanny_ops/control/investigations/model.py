@@ -129,7 +129,7 @@ class ModelAdvisor:
 def findings_of(verdict: Diagnosis, measures: Mapping[str, Any]) -> dict[str, Any]:
     """Return what the rules have gathered, as a model is sent it; the measures say what is normal."""
     parts = {
-        "result": "" if verdict.causes else result_of(verdict)[0],
+        "conclusion": "" if verdict.causes else result_of(verdict)[0],
         "causes": [_brief(key, cause) for key, cause in causes_by_id(verdict).items()],
         "leads": [_brief(key, lead) for key, lead in leads_by_id(verdict).items()],
         "timeline": to_builtins(verdict.timeline),

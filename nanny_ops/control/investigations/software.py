@@ -46,7 +46,8 @@ def of_target(tx: Tx, order: StoredOrder, evidence: Mapping[str, Any], steps: Se
     """
     results = [step.results for step in steps if step.provider == RULES and step.results]
     texts = [result.output for step in results for result in step.command_results if result.on == "target"]
-    texts.append(json.encode({name: part for name, part in evidence.items() if name != "question"}).decode())
+    seen = json.encode({name: part for name, part in evidence.items() if name != "question"}).decode()
+    texts.append(seen.replace("\\n", "\n"))
     programs = {name.lower() for pattern in _NAMED for text in texts for name in pattern.findall(text)}
     packages = _packages(tx, order)
     names = programs | {_SUFFIX.sub("", name) for name in programs}

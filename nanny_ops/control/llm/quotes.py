@@ -14,8 +14,8 @@ from nanny_ops.control.llm.answer import Resolution
 
 #: A section of a request, whose JSON has neither line breaks nor angle brackets.
 _SECTION = re.compile(r"^(.+):\n<data>(.*)</data>$", re.MULTILINE)
-#: What people ask and what rules advise proves nothing.
-_NO_EVIDENCE = {"question", "plan", "never"}
+#: What people ask and what rules conclude or advise proves nothing.
+_NO_EVIDENCE = {"question", "conclusion", "plan", "never"}
 #: Numbers, words and signs. White space, quotation marks and what only separates a name from its value are left out.
 _TOKEN = re.compile(r"""\d+(?:\.\d+)+|[^\W_]+|[^\w\s"'`\u2018\u2019\u201c\u201d\\:=,{}\[\]]""")
 _ESCAPES = {"\\n": " ", "\\t": " ", "\\u003c": "<", "\\u003e": ">"}
@@ -89,7 +89,8 @@ def _passages(value: Any, name: str) -> Iterator[_Passage]:
             if result["status"] != "refused":  # a refusal repeats the model's words
                 yield _Passage(f"{result.get('output', '')}\n{result.get('error', '')}", command=result["command"])
     elif isinstance(value, dict):
-        fields = {key: item for key, item in value.items() if not isinstance(item, dict | list)}
+        flat = {key: item for key, item in value.items() if not isinstance(item, dict | list)}
+        fields = {key: item for key, item in flat.items() if key not in _NO_EVIDENCE}
         yield _Passage(f"{name} {json.dumps(fields, ensure_ascii=False)}", is_record=True)
         for key, item in value.items():
             yield from _passages(item, key)

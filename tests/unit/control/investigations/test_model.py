@@ -111,8 +111,8 @@ def test_the_packages_of_the_target_are_its_software(site: Site) -> None:
         patch_status_store.put(tx, Upkeep("c1", order.target, order.team_id, body=body))
 
     site.write(store)
-    found = site.write(lambda tx: software.of_target(tx, order, {}, []))
-    assert (found.names, found.versions) == ({"redis", "redis-server"}, {"7.0.1.5"})
+    found = site.write(lambda tx: software.of_target(tx, order, {"system": "Host: a\nOS: Debian 12"}, []))
+    assert (found.names, found.versions) == ({"redis", "redis-server", "debian"}, {"7.0.1.5"})
 
 
 async def test_the_last_request_that_the_tokens_allow_demands_an_answer(site: Site) -> None:

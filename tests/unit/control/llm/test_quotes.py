@@ -17,7 +17,10 @@ redis is ready
 """
 EVIDENCE = {
     "question": "The certificate has expired",
-    "verdict": {"causes": [{"title": "A unit fails", "plan": ["Restart the uploader"]}]},
+    "verdict": {
+        "conclusion": "No cause found.",
+        "causes": [{"title": "A unit fails", "plan": ["Restart the uploader"]}],
+    },
     "measures": {
         "disk": [{"mount": "/srv", "used": 0.95, "full": False}, {"mount": "/var", "used": 0.1, "full": True}]
     },
@@ -60,6 +63,7 @@ def test_a_quote_is_evidence(quote: str) -> None:
     [
         "The certificate has expired",
         "Restart the uploader",
+        "No cause found",
         "Memory is short",
         "the disk has died",
         "/opt/x is not read",
