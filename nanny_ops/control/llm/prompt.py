@@ -103,11 +103,6 @@ def repair_prompt(prompt: Prompt, answer: str, problem: str, budget: int) -> Pro
     return replace(prompt, messages=[*prompt.messages, invalid, ChatMessage(content=correction)])
 
 
-def encode(value: Any, placeholders: Placeholders) -> str:
-    """Return a value as masked JSON, with its long texts shortened."""
-    return _json(_masked(value, placeholders), TEXT_CAP)
-
-
 def shorten(text: str, size: int) -> str:
     """Keep the start and the end of a long text: tables have their heading first, logs their newest lines last."""
     if len(text) <= size:
