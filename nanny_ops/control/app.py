@@ -31,6 +31,7 @@ from nanny_ops.control.http import openapi, problem, sub_path
 from nanny_ops.control.http.address import VERSION_PREFIX
 from nanny_ops.control.http.streams import Streams
 from nanny_ops.control.investigations.action import Approvals
+from nanny_ops.control.investigations.explainer import Explainer
 from nanny_ops.control.investigations.investigator import Investigator
 from nanny_ops.control.investigations.model import ModelAdvisor
 from nanny_ops.control.investigations.planner import Planner
@@ -137,6 +138,15 @@ def _make_investigator(
     return Investigator(database, settings, counts, Planner(settings, advisor, clock), approvals, clock)
 
 
+def _make_explainer(state: State) -> Worker:
+    def clock() -> datetime:
+        return state.clock()
+
+    advisor = ModelAdvisor(state.models, state.database, state.settings, clock) if state.models else None
+    explainer = Explainer(advisor, state.database, state.settings, clock)
+    return Worker(state.bus, explainer.round, failure="rollbacks not explained", retry=5, pause=1, topic=Topic.FLEET)
+
+
 def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextManager[None]]:
     """Return what starts and stops the work in the background."""
     settings = state.settings
@@ -146,6 +156,7 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
     executor = Executor(state.database, settings, state.bus, state.counts, lambda: state.clock(), state.models)
     refresher = Worker(state.bus, state.refresher.round, failure="advisories not fetched", retry=600, pause=30)
     matcher = Worker(state.bus, state.matcher.round, failure="advisories not matched", retry=60, pause=2)
+    explainer = _make_explainer(state)
     note_streams = partial(state.presence.round, state.database, state.streams, lambda: state.clock())
     presence = Worker(Bus(), note_streams, failure="streams not noted", retry=15)  # no event wakes it
     load = Worker(Bus(), state.overload.watch, failure="load not measured", retry=15)
@@ -160,7 +171,7 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
 
         def start_workers(_task: object) -> None:
             if state.phase == "ready":
-                for worker in (ticker, executor, driver, notifier, refresher, matcher, presence, load):
+                for worker in (ticker, executor, driver, notifier, refresher, matcher, explainer, presence, load):
                     worker.start()
 
         opening.add_done_callback(start_workers)
@@ -174,6 +185,7 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
             await asyncio.gather(opening, return_exceptions=True)
             await refresher.stop()
             await matcher.stop()
+            await explainer.stop()
             await presence.stop()
             await load.stop()
             await driver.stop()

@@ -328,7 +328,7 @@ class Settings(BaseModel):
     )
     investigation_max_tokens: int = Field(200_000, ge=1, description="Maximum number of tokens of an investigation.")
     investigation_after_patch: Switch = Field(
-        "on", description="Investigate the target of a patch whose probe has failed."
+        "on", description="Investigate a target that a patch has broken, and let a model explain a rollback."
     )
     investigation_schedule_hours: int = Field(
         0, ge=0, le=8760, description="Hours between scheduled investigations of a host or guest; 0 disables them."

@@ -7,6 +7,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.explanation import Explanation
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, option_argv
@@ -247,6 +248,8 @@ class PatchOperation(PatchOptions):
     #: After a patch that broke its target: the suspects if its node has named none, and what happens or can be done
     #: next, as sentences. Empty in lists.
     advice: list[str] = field(default_factory=list)
+    #: A model's opinion on why it was rolled back, or broke its clone; null in lists, and if no model has answered.
+    explanation: Explanation | None = None
     #: When the script's output was deleted because of its age, else null.
     outputs_dropped_at: str | None = None
     #: Further details of the run; null in lists and if there are none.

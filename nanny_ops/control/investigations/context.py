@@ -13,6 +13,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import fleet, history
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, selection_store
+from nanny_ops.control.investigations import rollback_evidence
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.diagnosis import Diagnosis, TimelineEntry
@@ -52,6 +53,7 @@ def system_context(tx: Tx, order: StoredOrder, now: datetime) -> dict[str, Any]:
         "recent_changes": recent_changes(tx, order, now),
         "host": {**host, **_last_metrics(tx, agent, now)},
         **_inventory(tx, agent, order.vmid, now),
+        **rollback_evidence.for_investigation(tx, order, now),
     }
 
 

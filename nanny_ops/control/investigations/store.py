@@ -9,7 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import order_events
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.protocol.operation import Status
+from nanny_ops.protocol.operation import GOOD, Outcome, Status
 
 #: Types of order events that followers of an order are not sent.
 TRANSCRIPT, TOKENS = "transcript", "tokens"
@@ -41,9 +41,26 @@ def degraded_since(tx: Tx, since: datetime) -> list[StoredOrder]:
     return _select(tx, (operations.c.kind == "patch") & ended)
 
 
+def setbacks_since(tx: Tx, since: datetime, like: StoredOrder | None = None) -> list[StoredOrder]:
+    """Return the patches that have failed since a time, and the rollbacks of rollouts, oldest first.
+
+    They are of all teams, or have the team and the target of the order that they are ``like``.
+    """
+    chosen = operations.c.finished_at >= since
+    failed = operations.c.outcome.not_in(GOOD)
+    if like is not None:  # a patch that has succeeded may have lost a service, which only its verdict says
+        chosen &= (operations.c.team_id == like.team_id) & (operations.c.target == like.target)
+        failed |= operations.c.verdict["level"].as_string() == "degraded"
+    undone = (
+        (operations.c.kind == "rollback") & (operations.c.outcome == Outcome.OK) & operations.c.parent_id.is_not(None)
+    )
+    found = _select(tx, chosen & (((operations.c.kind == "patch") & failed) | undone))
+    return sorted(found, key=lambda order: (order.finished_at or since, order.id))
+
+
 def tokens_since(tx: Tx, since: datetime) -> int:
     """Return the tokens that the orders of all teams have used since a time."""
-    uses_models = operations.c.kind.in_(("investigation", "run", "generation"))
+    uses_models = operations.c.kind.in_(("investigation", "run", "generation", "patch", "rollback"))
     recent = select(operations.c.id).where(uses_models & (_RUNNING | (operations.c.finished_at >= since)))
     chosen = order_events.c.order_id.in_(recent) & (order_events.c.type == TOKENS) & (order_events.c.at >= since)
     total = select(func.sum(order_events.c.data["tokens"].as_integer())).where(chosen)

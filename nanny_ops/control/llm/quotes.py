@@ -15,7 +15,7 @@ from nanny_ops.control.llm.answer import Resolution
 #: A section of a request, whose JSON has neither line breaks nor angle brackets.
 _SECTION = re.compile(r"^(.+):\n<data>(.*)</data>$", re.MULTILINE)
 #: What people ask and what rules conclude or advise proves nothing.
-_NO_EVIDENCE = {"question", "conclusion", "plan", "never"}
+_NO_EVIDENCE = {"question", "conclusion", "suspects", "plan", "never"}
 #: Numbers, words and signs. White space, quotation marks and what only separates a name from its value are left out.
 _TOKEN = re.compile(r"""\d+(?:\.\d+)+|[^\W_]+|[^\w\s"'`\u2018\u2019\u201c\u201d\\:=,{}\[\]]""")
 _ESCAPES = {"\\n": " ", "\\t": " ", "\\u003c": "<", "\\u003e": ">"}

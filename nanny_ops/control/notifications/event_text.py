@@ -9,6 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.reports import results, wording
@@ -143,6 +144,7 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
         if verdict.breakage:
             kept = len(headlines)
             lines = [] if patch.outcome == Outcome.ROLLED_BACK and next_steps.goes_on(tx, patch) else lines
+    first += explanation.lines(tx, patch.id) if patch else []
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
     if detail.get("planned"):

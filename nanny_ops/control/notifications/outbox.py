@@ -16,11 +16,13 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.fleet_events import subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.investigations import explainer
 from nanny_ops.control.notifications import chosen, digest, message, rule, sender
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.store import Delivery, Target
 from nanny_ops.control.notifications.target import endpoint_of
+from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.settings import Settings
@@ -47,9 +49,8 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
     target = notification_store.get(tx, target_id)
     if target is None:
         return
-    found = list(
-        _with_work(tx, target, event_store.after(tx, target.last_seq, READ_BATCH, subject(target.team_id)), now)
-    )
+    events = event_store.after(tx, target.last_seq, READ_BATCH, subject(target.team_id))
+    found = list(_with_work(tx, target, events, explainer.awaited(tx, settings, now), now))
     # The state of work is read as it is now, so only its last event matters.
     last = {work.id: (work, event) for event, work in found if work}
     if len(found) == READ_BATCH:  # the report would go out now, and the end of its work as a second message later
@@ -94,15 +95,22 @@ def _report(
 
 
 def _with_work(
-    tx: Tx, target: Target, events: Sequence[Event], now: datetime
+    tx: Tx, target: Target, events: Sequence[Event], awaited: set[str], now: datetime
 ) -> Iterator[tuple[Event, Subject | None]]:
-    """Yield events with the work that they may have ended; stop before one whose rollout has yet to evaluate it."""
+    """Yield events with the work that they may have ended.
+
+    Stop before one whose rollout has yet to evaluate it, or whose report has a patch with an ``awaited`` explanation.
+    """
     for event in events:
         work = report_subject.of_event(tx, event.payload["record"], event.at) if "digest" in target.rules else None
         if work is not None and work.team_id != target.team_id:  # an agent has come from another team with its events
             work = None
         if work is not None and now - event.at < EVALUATION and report_subject.has_unread_result(tx, work):
             return
+        if work is not None and awaited and report_subject.is_over(tx, work):
+            children = report_store.children(tx, work.team_id, work.parent_id, work.run)
+            if any(child.id in awaited for child in children):
+                return
         yield event, work
 
 

@@ -6,6 +6,7 @@ from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.patching.store import patch_store
@@ -112,7 +113,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     patch = order_store.find(tx, item.order_id) if verdict.breakage else None
     snapshot = restored(patch_store.report_of(tx, item.order_id) or {}).snapshot_name()
     first, advice = verdict.headlines(), verdict.remedy(item.target, item.order_id, snapshot)
-    further = verdict.further()
+    further, explained = verdict.further(), explanation.lines(tx, item.order_id)
     # The order has the other updates, and the next step their number.
     undone = [f"Undone: {line}" for line in package_lines(item.security, (), ())] if is_undone else []
     if patch is not None and patch.kind == "patch":
@@ -126,10 +127,10 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
         advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
     status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
     return replace(
-        item_of(item, *first, *further, *undone),
+        item_of(item, *first, *explained, *further, *undone),
         status=item.result if status == "failed" else status,
         advice=advice,
-        headlines=len(first) if verdict.breakage else 0,
+        headlines=len(first) + len(explained) if verdict.breakage else 0,
         suspect=verdict.breakage.suspect if verdict.breakage else "",
     )
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.store import release_upgrade_store
 from nanny_ops.control.reports import store as report_store
@@ -33,7 +34,7 @@ def items(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
             if is_done
             else verdict.reasons[0].entry.words,
             tone=verdict.tone,
-            lines=verdict.lines(),
+            lines=[*verdict.lines(), *explanation.lines(tx, order.id)],
             advice=verdict.remedy(order.target, order.id, is_upgrade=True),
             path=f"/console/orders/{order.id}",
         )

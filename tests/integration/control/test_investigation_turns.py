@@ -201,6 +201,23 @@ def test_a_failed_probe_starts_an_investigation(operator: httpx.Client, agent: A
     assert [(row["created_by"], "http 80" in row["issue"]) for row in found] == [("failed-patch", True)]
 
 
+def test_a_rollback_is_explained_without_an_investigation(
+    server: Server, operator: httpx.Client, agent: Agent, model: ModelServer, tmp_path: Path
+) -> None:
+    line, asked = "ImportError: no module named basket", len(model.requests)
+    model.replies = [resolution("The module is gone.", evidence=[line])]
+    patch = operator.post("/api/patches", json={"agent_id": agent.id, "mode": "apply"}).json()["id"]
+    report = {"probes": [{"name": "http 80", "healthy": False}], "evidence": [{"subject": "app.service", "text": line}]}
+    deliver(agent, patch, b"", success=False, outcome="rolled_back", report=report).raise_for_status()
+    while not operator.get(f"/api/patches/{patch}").json()["explanation"]:
+        time.sleep(0.2)
+    token = operator.headers["Authorization"].removeprefix("Bearer ")
+    runner = CliRunner(env={"NANNY_URL": server.url, "NANNY_TOKEN": token, "XDG_CONFIG_HOME": str(tmp_path)})
+    shown = " ".join(runner.invoke(app, ["patch", "show", patch]).output.split())
+    assert f'A model says (high confidence): The module is gone. The model quotes: "{line}"' in shown
+    assert (sum(line in json.dumps(body) for *_, body in model.requests[asked:]), listed(operator, agent.id)) == (1, [])
+
+
 @pytest.mark.rows("ER-16", "ER-17")
 def test_operators_get_the_codes_of_a_failing_model(operator: httpx.Client, agent: Agent, model: ModelServer) -> None:
     for reply, status, code in (("{not JSON", 502, "LLM_REQUEST_FAILED"), (429, 429, "LLM_RATE_LIMIT_EXCEEDED")):

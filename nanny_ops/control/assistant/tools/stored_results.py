@@ -7,6 +7,7 @@ from nanny_ops.control.assistant.tool import Tool, count, listed, minute, refs
 from nanny_ops.control.assistant.tools.activity import SEARCHED
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.release_upgrades import table
@@ -34,7 +35,8 @@ def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
             continue
         order = order_store.find(view.tx, row.id)
         if order and (verdict := _final(view, order, patch_verdict.read(row.verdict))).reason(*_UNDONE):
-            found[target] = order, " ".join(next_steps.headlines(view.tx, order, verdict))
+            lines = [*next_steps.headlines(view.tx, order, verdict), *explanation.lines(view.tx, order.id)]
+            found[target] = order, " ".join(lines)
     if not found:
         searched = f" among the fleet's newest {SEARCHED} patches" if len(orders) == SEARCHED else ""
         summary = f"No stored patch of {listed(targets)} was rolled back{searched}."

@@ -46,6 +46,7 @@ def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now:
     tone, lines = "plain", []
     if verdict and verdict.tone in {"bad", "warn"}:
         tone, lines = verdict.tone, [*next_steps.headlines(tx, order, verdict), *verdict.further()]
+        lines += patch.explanation.lines() if patch.explanation else []
     elif verdict and verdict.level == "success" and verdict.changed and patch.mode == "apply":
         tone, lines = _success(patch, target)
     result = PatchResult(verdict, tone, lines, later, _snapshot_id(tx, person, order, verdict, now))

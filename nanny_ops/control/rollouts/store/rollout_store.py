@@ -255,9 +255,15 @@ def in_recheck(tx: Tx, rollout_id: str) -> list[Target]:
 
 def target_of_patch(tx: Tx, rollout_id: str, target: str, order_id: str) -> Target | None:
     """Return the target of a rollout whose last patch is this order; ``target`` is as in the order."""
+    found = target_of_order(tx, rollout_id, target, order_id)
+    return found if found and found.orders.get("patch") == order_id else None
+
+
+def target_of_order(tx: Tx, rollout_id: str, target: str, order_id: str) -> Target | None:
+    """Return the target of a rollout that has this order for any of its steps; ``target`` is as in the order."""
     chosen = (rollout_targets.c.operation_id == rollout_id) & rollout_targets.c.target.startswith(target)
     found = starmap(Target, tx.connection.execute(TARGETS.where(chosen)))
-    return next((one for one in found if one.orders.get("patch") == order_id), None)
+    return next((one for one in found if order_id in one.orders.values()), None)
 
 
 def target_page(

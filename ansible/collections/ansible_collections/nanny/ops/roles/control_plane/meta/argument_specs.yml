@@ -225,7 +225,7 @@ argument_specs:
             description: "Maximum number of tokens of an investigation."
             type: int
           investigation_after_patch:
-            description: "Investigate the target of a patch whose probe has failed."
+            description: "Investigate a target that a patch has broken, and let a model explain a rollback."
             type: str
           investigation_schedule_hours:
             description: "Hours between scheduled investigations of a host or guest; 0 disables them."
