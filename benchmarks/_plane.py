@@ -19,7 +19,7 @@ import httpx
 BIN = Path(sys.executable).parent
 EMAIL = "bench@example.com"
 #: Seconds a process has to become ready, and to end.
-START = 30
+START = 120
 END = 20
 
 
@@ -42,16 +42,19 @@ class Enrolled:
 
 
 @contextlib.contextmanager
-def control_plane(fill: Callable[[Path], None] = lambda _: None) -> Iterator[Plane]:
+def control_plane(
+    fill: Callable[[Path], None] = lambda _: None, settings: Mapping[str, str] | None = None
+) -> Iterator[Plane]:
     """Run ``nanny-ops serve`` with one admin and without request limits, and end it afterwards.
 
-    ``fill`` may write into the data directory before.
+    ``fill`` may write into the data directory before, and ``settings`` are further variables of its environment.
     """
     with tempfile.TemporaryDirectory(prefix="nanny-bench-") as home:
         fill(Path(home))
         password = secrets.token_urlsafe(24)
         environ = {"NANNY_DATA_DIR": home, "NANNY_RATE_LIMITS": "off", "NANNY_LOG_LEVEL": "warning"}
         environ["NANNY_SURVEY_HOURS"] = "0"  # the first checks of new agents would be measured too
+        environ |= settings or {}
         add = [BIN / "nanny-ops", "user", "add", "--local", "--email", EMAIL, "--role", "admin", "--password-stdin"]
         subprocess.run(
             add,

@@ -6,15 +6,24 @@ Needs root and the packages in requirements/debian-machines.txt.
 import argparse
 import json
 import os
+import random
 import statistics
 import sys
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 
-from benchmarks._diagnose.investigator import by_control_plane, by_recorded_rules, by_rules
-from benchmarks._diagnose.scenario import SCENARIOS, Scenario, load_scenarios
+from benchmarks._diagnose.investigator import (
+    Investigator,
+    by_assistant,
+    by_control_plane,
+    by_recorded_rules,
+    by_relay,
+    by_rules,
+)
+from benchmarks._diagnose.scenario import SCENARIOS, Scenario, grade, grade_first_cause, load_scenarios
 from benchmarks._diagnose.site import image_of
 from benchmarks._diagnose.trial import Trial, replay_trial, run_trial
 from benchmarks._figures import Figure, show
@@ -22,7 +31,7 @@ from nanny_ops.lab import systemd_machine
 from nanny_ops.lab.guests import lxc
 
 
-def figures(trials: list[Trial]) -> list[Figure]:
+def figures(trials: list[Trial], *, model: bool = False) -> list[Figure]:
     """Sum the trials up; a broken system without a diagnosis counts as missed."""
     healthy = [trial.verdict == "false cause" for trial in trials if not trial.scenario.fault]
     answered = [trial for trial in trials if trial.diagnosis]
@@ -31,7 +40,7 @@ def figures(trials: list[Trial]) -> list[Figure]:
     broken: dict[tuple[str, int], list[bool]] = {}
     for trial in trials:
         if trial.scenario.fault:
-            group = (trial.scenario.set, 70) if trial.scenario.source else ("known kinds", 85)
+            group = (trial.scenario.set, 90 if model else 70) if trial.scenario.source else ("known kinds", 85)
             broken.setdefault(group, []).append(trial.verdict == "right")
     for (name, target), right in broken.items():
         share = 100 * statistics.mean(right)
@@ -43,17 +52,55 @@ def figures(trials: list[Trial]) -> list[Figure]:
     # A model that fails leaves the partial result of the rules, which must not pass for its own.
     result.append(Figure("partial diagnoses", sum(bool(trial.diagnosis.partial) for trial in answered), "systems", 0))
     if answered:
-        result.append(Figure("time, median", statistics.median(trial.seconds for trial in answered), "s", 30))
+        seconds = statistics.median(trial.seconds for trial in answered)
+        result.append(Figure("time, median", seconds, "s", None if model else 30))
         result.append(Figure("time, longest", max(trial.seconds for trial in answered), "s"))
     if calls:
         result.append(Figure("pct exec per container, median", statistics.median(calls), "calls"))
         result.append(Figure("pct exec per container, most", max(calls), "calls"))
-    return [*result, Figure("load of this host, 5 minutes", os.getloadavg()[1], "")]
+    if loads := [trial.load for trial in answered]:
+        result += [
+            Figure("load of this host, least", min(loads), ""),
+            Figure("load of this host, most", max(loads), ""),
+        ]
+    return [*result, *_rules_alone(trials), *_requests(trials)]
+
+
+def _rules_alone(trials: list[Trial]) -> list[Figure]:
+    """Grade what the rules had before a model was asked."""
+    pairs = [(trial.scenario, trial.by_rules) for trial in trials if trial.by_rules]
+    if not pairs:
+        return []
+    broken = [(scenario, diagnosis) for scenario, diagnosis in pairs if scenario.fault]
+    first = sum(grade_first_cause(*pair) == "right" for pair in broken)
+    with_leads = sum(grade(*pair) == "right" for pair in broken)
+    false = sum(grade(*pair) in {"false cause", "wrong cause"} for pair in pairs)
+    return [
+        Figure(f"rules alone: first cause right, of {len(broken)}", first, "systems"),
+        Figure(f"rules alone: right with leads, of {len(broken)}", with_leads, "systems"),
+        Figure(f"rules alone: false causes, of {len(pairs)}", false, "systems", 0),
+    ]
+
+
+def _requests(trials: list[Trial]) -> list[Figure]:
+    asked = [trial.exchanges for trial in trials if trial.exchanges]
+    if not asked:
+        return []
+    counts = {
+        "requests": [len(exchanges) for exchanges in asked],
+        "characters sent": [sum(len(exchange.request) for exchange in exchanges) for exchanges in asked],
+        "characters answered": [sum(len(exchange.answer) for exchange in exchanges) for exchanges in asked],
+    }
+    result = []
+    for name, values in counts.items():
+        result += [Figure(f"{name}, median", statistics.median(values), ""), Figure(f"{name}, most", max(values), "")]
+    return result
 
 
 def _report(trial: Trial, save: Path | None) -> Trial:
     causes = [cause.rule for cause in trial.diagnosis.causes] if trial.diagnosis else []
-    notes = filter(None, [*causes, trial.error, *(f"harmful: {sentence!r}" for sentence in trial.harmful)])
+    alone = f"rules alone: {grade(trial.scenario, trial.by_rules)}" if trial.by_rules else ""
+    notes = filter(None, [*causes, alone, trial.error, *(f"harmful: {sentence!r}" for sentence in trial.harmful)])
     columns = f"{trial.scenario.name:<30} {trial.verdict:<12} {trial.seconds:5.1f} s {trial.pct_execs:2} pct exec"
     sys.stderr.write(f"{columns}  {', '.join(notes)}\n")
     if save:
@@ -62,11 +109,23 @@ def _report(trial: Trial, save: Path | None) -> Trial:
     return trial
 
 
+def _investigator(options: argparse.Namespace) -> Investigator:
+    if options.mcp:
+        return partial(by_assistant, options.mcp)
+    if isinstance(options.model, Path):
+        return partial(by_relay, options.model)
+    if options.model:
+        return by_control_plane
+    return by_recorded_rules if options.save else by_rules
+
+
 def _run(scenarios: list[Scenario], options: argparse.Namespace) -> list[Trial]:
     if missing := systemd_machine.missing() or lxc.missing():
         raise SystemExit(" ".join(missing))
     systemd_machine.remove_abandoned()
-    investigator = by_control_plane if options.model else by_recorded_rules if options.save else by_rules
+    investigator = _investigator(options)
+    if options.model or options.mcp:  # one who answers them all must not learn from the order which are healthy
+        scenarios = random.sample(scenarios, len(scenarios))
     images = {scenario.name: image_of(scenario) for scenario in scenarios}
 
     def run(scenario: Scenario) -> Trial:
@@ -92,7 +151,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--save", type=Path, metavar="FOLDER", help="Write each diagnosis and its command results.")
     parser.add_argument("--json", action="store_true", help="Print the figures as JSON.")
     way = parser.add_mutually_exclusive_group()
-    way.add_argument("--model", action="store_true", help="Use a control plane with the model of NANNY_LLM_*.")
+    model = "Use a control plane with the model of NANNY_LLM_*, or with one that answers in files of this folder."
+    way.add_argument("--model", nargs="?", const=True, type=Path, metavar="FOLDER", help=model)
+    way.add_argument("--mcp", type=Path, metavar="FOLDER", help="Use MCP, with an assistant that answers in files.")
     way.add_argument("--replay", type=Path, metavar="FOLDER", help="Use what --save wrote; needs no root.")
     return parser
 
@@ -110,10 +171,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         for scenario in selected:
             print(f"{scenario.set:<18} {scenario.name:<30} {scenario.target:<10} {scenario.fault or 'healthy'}")
         return 0
-    if options.model and not os.environ.get("NANNY_LLM_PROVIDER"):
-        parser.error("--model needs NANNY_LLM_PROVIDER and NANNY_LLM_MODEL; see docs/settings.md")
+    if options.model is True and not os.environ.get("NANNY_LLM_PROVIDER"):
+        parser.error("--model needs a folder, or NANNY_LLM_PROVIDER and NANNY_LLM_MODEL; see docs/settings.md")
     trials = [_replay(scenario, options) for scenario in selected] if options.replay else _run(selected, options)
-    return show(figures(trials), options.json)
+    return show(figures(trials, model=bool(options.model or options.mcp)), options.json)
 
 
 if __name__ == "__main__":

@@ -26,11 +26,24 @@ FROM_PROFILES = ("profile kept", "profile pages")
 
 
 @dataclass(frozen=True)
+class Exchange:
+    """A request to a model, and its answer."""
+
+    request: str
+    answer: str
+
+
+@dataclass(frozen=True)
 class Recording:
     """A diagnosis; ``results`` is empty unless they were recorded."""
 
     diagnosis: Diagnosis
     results: list[CommandResult] = field(default_factory=list)
+    #: With a model: what the rules alone make of the same results, and the results of the model's own commands.
+    by_rules: Diagnosis | None = None
+    model_results: list[CommandResult] = field(default_factory=list)
+    #: Empty unless the model has answered in files.
+    exchanges: list[Exchange] = field(default_factory=list)
 
 
 def record(question: str, scope: Scope) -> Recording:

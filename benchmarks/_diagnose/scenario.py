@@ -2,7 +2,7 @@
 
 import re
 import tomllib
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Literal
 
@@ -81,6 +81,11 @@ def grade(scenario: Scenario, diagnosis: Diagnosis) -> str:
         return "wrong cause"
     named = re.search(scenario.culprit, " ".join([first.title, *first.evidence]), re.IGNORECASE)
     return "right" if named else "no culprit"
+
+
+def grade_first_cause(scenario: Scenario, diagnosis: Diagnosis) -> str:
+    """Grade only the first cause that the user sees: a model earns nothing by the leads and timeline of the rules."""
+    return grade(scenario, replace(diagnosis, causes=diagnosis.causes[:1], leads=[], timeline=[]))
 
 
 def _grade_public(scenario: Scenario, diagnosis: Diagnosis) -> str:

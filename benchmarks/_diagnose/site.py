@@ -18,6 +18,7 @@ from nanny_ops.lab.images.image import cache_dir, must
 from nanny_ops.lab.images.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.run import run
+from nanny_ops.protocol.diagnosis import Scope
 from tests.support.machines.machine_lab import MachineLab
 from tests.support.machines.machine_power import CODE, GUEST_IMAGE, PLACE
 
@@ -50,6 +51,8 @@ class Node(SystemdMachine):
 
     disk: str = ""
     groups: dict[str, Path] = field(default_factory=dict)
+    #: The lab's API token for an agent, which may only read.
+    pve_token: str = field(default="", repr=False)
 
     def create(self) -> None:
         super().create()
@@ -75,6 +78,11 @@ class Node(SystemdMachine):
         return self.must("sh", "-c", "cat /run/pct-calls; : >/run/pct-calls").split().count("exec")
 
 
+def scope_of(scenario: Scenario) -> Scope:
+    """Return what an investigation of the scenario examines."""
+    return Scope(type="container", vmid=VMID) if scenario.target == "container" else Scope()
+
+
 def image_of(scenario: Scenario) -> Path:
     """Return the image of a scenario's node and container, building it on first use. Raises MachineError."""
     return machine_image(cache_dir(dict(os.environ)), "bookworm", more=TEMPLATE if scenario.before else PACKAGES)
@@ -95,6 +103,7 @@ def site(scenario: Scenario, image: Path, check: Callable[[Node, Scenario], None
         Node(image, Path(home), binds=binds, disk=disk, groups=groups) as node,
         MachineLab(LabPlan(1, guests, guests), Path(home), whole=False, machines={"pve1": node}) as lab,
     ):
+        node.pve_token = f"{lab.token_id}={lab.token_secret}"
         node.script((FOLDER / "node.sh").read_text())
         if guests:
             _start_container(node, lab, scenario)

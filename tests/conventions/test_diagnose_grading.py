@@ -1,5 +1,6 @@
 """The benchmark of investigations rejects wrong answers."""
 
+import asyncio
 import json
 import re
 from dataclasses import asdict, replace
@@ -7,10 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks._diagnose.scenario import grade, harmful_advice, load_scenarios
+from benchmarks._diagnose.relay import Conversation, relay
+from benchmarks._diagnose.scenario import grade, grade_first_cause, harmful_advice, load_scenarios
 from benchmarks._diagnose.trial import Trial
 from benchmarks.diagnose import main
+from nanny_ops.control.llm.openai import OpenAiProvider
+from nanny_ops.control.llm.provider import Prompt
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, TimelineEntry
+from nanny_ops.protocol.investigation import ChatMessage
 from tests.diagnosis_faults.record import read_recordings
 
 SCENARIOS = load_scenarios()
@@ -42,6 +47,24 @@ def test_a_public_problem_needs_the_change_and_the_line_among_the_first_findings
         (answer(), "missed"),
     ]
     assert [grade(broken, given) for given, _ in verdicts] == [verdict for _, verdict in verdicts]
+
+
+def test_a_model_earns_nothing_by_the_leads_of_the_rules() -> None:
+    broken, right = SCENARIOS["mime-types-missing"], answer("nginx.conf does not include mime.types")
+    vague = replace(answer("nginx sends something wrong"), leads=right.causes)
+    assert [grade(broken, given) for given in (right, vague)] == ["right", "right"]
+    assert [grade_first_cause(broken, given) for given in (right, vague)] == ["right", "partly"]
+
+
+def test_the_relay_writes_a_request_into_a_file_and_returns_the_answer_beside_it(tmp_path: Path) -> None:
+    conversation = Conversation(tmp_path, number=7)
+    (tmp_path / "7-01.answer").write_text("Nothing.")
+    with relay(conversation) as url:
+        prompt = Prompt("Be brief.", [ChatMessage(content="What is wrong?")])
+        assert asyncio.run(OpenAiProvider("relay", url).complete(prompt)).text == "Nothing."
+    request = (tmp_path / "7-01.request").read_text()
+    assert request.startswith("=== system ===\nBe brief.\n\n=== user ===\nWhat is wrong?\n")
+    assert [exchange.request for exchange in conversation.exchanges] == [request]
 
 
 def test_saved_results_of_a_set_are_graded_anew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
