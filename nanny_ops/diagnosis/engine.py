@@ -25,6 +25,8 @@ from nanny_ops.protocol.diagnosis import (
 )
 
 MAX_STEPS = 7
+#: Further steps after a command has timed out, in which probes ask again.
+SPARE_STEPS = 2
 #: Maximum commands in a step; the rest waits for the next one.
 MAX_COMMANDS = 96
 MAX_TRACES = 2
@@ -37,13 +39,15 @@ def next_step(
     question: str, scope: Scope, history: Sequence[StepResults], rules: Sequence[Rule]
 ) -> DiagnosticStep | Diagnosis:
     """Return what to run next, or the diagnosis once the probes have what they need."""
-    if len(history) >= MAX_STEPS:
+    timed_out = any(result.status == "timeout" for step in history for result in step.command_results)
+    steps = MAX_STEPS + (SPARE_STEPS if timed_out else 0)
+    if len(history) >= steps:
         return conclude(question, scope, history, rules)
     survey = Survey(question, scope, history)
     findings = examine(survey, rules)
     commands = list(survey.requests.values())[: MAX_COMMANDS - 1]
     # Traces come last, since compiling them would distort the counters that probes read.
-    traces = [] if commands and len(history) < MAX_STEPS - 1 else _traces(findings.causes, scope, history)
+    traces = [] if commands and len(history) < steps - 1 else _traces(findings.causes, scope, history)
     if not commands and not traces:
         return findings.to_diagnosis(history)
     subjects = dict.fromkeys([command.description for command in commands] + [trace.description for trace in traces])
@@ -87,6 +91,9 @@ def examine(survey: Survey, rules: Sequence[Rule]) -> Findings:
     causes = rank([verdict for verdict in verdicts if verdict not in doubtful], relevance)
     observations = [verdict for verdict in rank(verdicts, relevance) if verdict in doubtful]
     observations.sort(key=lambda verdict: _is_elsewhere(verdict, survey))
+    changes = _changes(survey)
+    noted = dict(survey.gaps)
+    survey.gaps += [(subject, output.failure) for subject, output in survey.lacked if subject not in noted]
     return Findings(
         measures=rows,
         verdicts=verdicts,
@@ -94,7 +101,9 @@ def examine(survey: Survey, rules: Sequence[Rule]) -> Findings:
         observations=observations,
         gaps=survey.gaps,
         timeline=survey.timeline,
-        changes=_changes(survey),
+        changes=changes,
+        # A probe shortens the time limit of a search that it can do without.
+        lacked=[output.failure for _, output in survey.lacked if not output.command.startswith("timeout ")],
     )
 
 

@@ -39,6 +39,8 @@ class Findings:
     observations: Sequence[Verdict] = ()
     timeline: Sequence[TimelineEntry] = ()
     changes: History = NO_CHANGES
+    #: Why readings that the probes needed are lacking.
+    lacked: Sequence[str] = ()
 
     def to_diagnosis(self, history: Sequence[StepResults], partial: str = "") -> Diagnosis:
         """Return the answer, with the traces of the history as further evidence."""
@@ -52,11 +54,15 @@ class Findings:
             healthy=healthy,
             unchecked=_by_reason(gaps),
             unchecked_count=len(dict(gaps)),
-            partial=partial or answer.partial,
+            partial=partial or answer.partial or self._lack(),
             leads=[self._as_lead(verdict) for verdict in self._leads()[:MAX_LEADS]],
         )
         entries = [*self.timeline, *self.changes.timeline([(cause.to_cause(), cause.values) for cause in self.causes])]
         return with_timeline(answer, [replace(entry, text=printable(entry.text)) for entry in entries])
+
+    def _lack(self) -> str:
+        reasons = list(dict.fromkeys(printable(reason).rstrip(".") for reason in self.lacked))[:MAX_EXAMPLES]
+        return f"Some readings are lacking, so a cause may be missed: {'; '.join(reasons)}." if reasons else ""
 
     def _leads(self) -> list[Verdict]:
         """Return the observations, without those that add nothing to a cause or to the same line with its change."""
@@ -121,7 +127,7 @@ class Findings:
         return Diagnosis(
             root_cause=" ".join(map(_sentence, sentences)),
             resolution_plan="\n".join(plan) + (LEAD_PLAN + _plan(leads[0]) if leads else ""),
-            confidence="Low" if partial or skipped > checked else "Medium",
+            confidence="Low" if partial or self.lacked or skipped > checked else "Medium",
         )
 
     def _faulty(self) -> set[str]:

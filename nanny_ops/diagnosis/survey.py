@@ -69,6 +69,11 @@ class Output:
         return self.ran and (self.result.exit_code == 0 or self.result.truncated)
 
     @property
+    def whole(self) -> bool:
+        """Return whether all of the output is there; only then does it show that something is absent."""
+        return self.missing or (self.ran and not self.result.truncated)
+
+    @property
     def text(self) -> str:
         """Return the output, without a last line that was cut off."""
         return self.result.output.rpartition("\n")[0] if self.result.truncated else self.result.output
@@ -86,11 +91,19 @@ class Output:
             return self.result.error.rstrip(".") or f"{program} is not installed"
         if self.timed_out:
             return f"{program} timed out"
+        if self.result.truncated:
+            return f"{program} printed too much to read it all"
         return self.result.error or next(reversed(self.lines), f"{program} printed nothing")
 
     def require(self, *, any_status: bool = False) -> "Output":
         """Return this output. Raises Unchecked if the command failed."""
         if not (self.ran if any_status else self.ok):
+            raise Unchecked(self.failure)
+        return self
+
+    def require_whole(self) -> "Output":
+        """Return this output, with any exit status. Raises Unchecked if a part of it may be lacking."""
+        if not self.whole:
             raise Unchecked(self.failure)
         return self
 
@@ -117,6 +130,16 @@ def _program(command: str) -> str:
     return command.split()[2 if command.startswith("timeout ") else 0]
 
 
+def _lost_in(step: StepResults) -> list[CommandResult]:
+    """Return the results that time or load has cost; where no command ran at all, the probes look for the reason."""
+    reached = {result.on for result in step.command_results if result.status == "exited"}
+    return [
+        result
+        for result in step.command_results
+        if result.status == "timeout" or (result.status == "failed" and result.on in reached)
+    ]
+
+
 class Survey:
     """One pass of the probes over the history; in a ``final`` pass nothing is pending, and what is absent failed."""
 
@@ -136,6 +159,9 @@ class Survey:
         self.timeline: list[TimelineEntry] = []
         self.cache: dict[object, object] = {}
         self._results = {result.id: result for step in history for result in step.command_results}
+        self._lost = {result.id for step in history for result in _lost_in(step)}
+        self._lacked: dict[str, tuple[str, Output]] = {}
+        self._excused: set[str] = set()
 
     def run(self, command: str, on: Place = "target", *, reading: int = 1) -> Output:
         """Request a command, once however many probes need it."""
@@ -147,7 +173,18 @@ class Survey:
             result = CommandResult(id=key, command=command, status="failed", error="the investigation ended first")
         if result is None:
             self.requests.setdefault(key, DiagnosticCommand(id=key, command=command, description=self.subject, on=on))
+        if key in self._lost:
+            self._lacked.setdefault(key, (self.subject, Output(command, result)))
         return Output(command, result)
+
+    def excuse(self, output: Output) -> None:
+        """Record that a command may well time out: that is its answer, or another one has read the same."""
+        self._excused.add(output.result.id)
+
+    @property
+    def lacked(self) -> list[tuple[str, Output]]:
+        """Return the readings that were lost without an excuse, each with the subject that first needed it."""
+        return [entry for key, entry in self._lacked.items() if key not in self._excused]
 
     def twice(self, command: str, on: Place = "target") -> tuple[Output, Output]:
         """Request a command in two successive steps with a pause between them."""

@@ -79,7 +79,7 @@ def _results(command: DiagnosticCommand, name: str, outputs: Outputs) -> list[Co
             readings = given if isinstance(given, list) else [given]
             return [replace(empty, **({"output": item} if isinstance(item, str) else item)) for item in readings]
     recorded = [result for result in recordings()[name] if (result.command, result.on) == (command.command, command.on)]
-    return recorded or [empty if command.command == PAUSE else replace(empty, status="failed", error="not recorded")]
+    return recorded or [empty if command.command == PAUSE else replace(empty, status="refused", error="not recorded")]
 
 
 def readings(before: str, after: str) -> list[str]:

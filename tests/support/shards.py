@@ -136,7 +136,7 @@ SHARDS = (
         ),
         files=(
             *_tests("machines", "profile", "followed_faults", "diagnose_scenarios"),
-            *_tests("integration", "backlog"),
+            *_tests("integration", "backlog", "each_reading_lost"),
             *_tests("e2e", "own_assistant"),
         ),
         images=("diagnosis",),

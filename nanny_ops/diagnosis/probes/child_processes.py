@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from nanny_ops.diagnosis.measure import Probe, Share, ratio
 from nanny_ops.diagnosis.sources.activity import machine
 from nanny_ops.diagnosis.sources.counters import interval, sample
-from nanny_ops.diagnosis.sources.process_table import TICKS, lasting, processes, processes_later
+from nanny_ops.diagnosis.sources.process_table import TICKS, knows_all_processes, lasting, processes, processes_later
 from nanny_ops.diagnosis.survey import Survey
 
 #: Share of a core from which the children of a process are measured again.
@@ -36,7 +36,7 @@ def spawners(survey: Survey) -> Iterator[Spawner]:
     pairs = [pair for pair in lasting(survey) if pair[1].pid > 1 and not any(own in pair[1].command for own in _OWN)]
     rates = {new: ratio(new.child_cpu - old.child_cpu, new.read_at - old.read_at) for old, new in pairs}
     parents = sorted((process for process in rates if rates[process] >= NOTABLE), key=lambda p: -rates[p])[:3]
-    if not parents:
+    if not parents or not knows_all_processes(survey):  # our own are told by their commands
         return
     outputs = sample(survey, [f"/proc/{parent.pid}/stat" for parent in parents])
     if not all(output.ran for output in outputs):

@@ -11,7 +11,7 @@ from nanny_ops.diagnosis.sources.process_table import owns_kernel
 from nanny_ops.diagnosis.sources.proxmox_api import NODE, listing
 from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, journal_lines, last_logged
 from nanny_ops.diagnosis.sources.socket_table import is_loopback
-from nanny_ops.diagnosis.sources.unit_table import Unit, stem, units
+from nanny_ops.diagnosis.sources.unit_table import Unit, is_described, stem, units
 from nanny_ops.diagnosis.survey import Survey, Unchecked, optional
 from nanny_ops.diagnosis.topics import is_bygone
 
@@ -102,7 +102,8 @@ def corosync(survey: Survey) -> Iterator[Corosync]:
 
 def proxmox_services(survey: Survey) -> Iterator[ProxmoxService]:
     """Measure the services by systemd, since the API needs them, and by the API where systemd is not readable."""
-    installed = [unit for unit in (optional(units, survey) or []) if unit.get("UnitFileState")]
+    loaded = optional(units, survey) or []
+    installed = [unit for unit in loaded if unit.get("UnitFileState")] if all(map(is_described, loaded)) else []
     states = {stem(unit["Id"]): _state(unit) for unit in installed if stem(unit["Id"]) in _SERVICES}
     states = states or {row["name"]: row.get("active-state", "") for row in listing(survey, f"{NODE}/services")}
     for name in _SERVICES:
@@ -131,7 +132,8 @@ def _loopback_name(survey: Survey) -> str:
 
 def previous_boot(survey: Survey) -> Iterator[PreviousBoot]:
     """Measure whether the machine was shut down cleanly."""
-    lines = journal_lines(survey.run(f"{JOURNAL} -b -1 -n 80 | cut -c 1-300"), known_time(survey))
+    output = survey.run(f"{JOURNAL} -b -1 -n 80 | cut -c 1-300")
+    lines = journal_lines(output.require_whole(), known_time(survey))  # the shutdown is in its last lines
     if not lines:
         raise Unchecked("there is no journal of the previous boot")
     text = "\n".join(map(str, lines))

@@ -106,6 +106,10 @@ def busy_processes(survey: Survey) -> Iterator[BusyProcess]:
         outputs = files[process.pid].findall(r"^l.w.* (?!2 |0 )\d+ -> (.*)$") if process.pid in files else []
         writes = activity.written and set(outputs) != {"/dev/null"}
         progress = activity.read or writes or activity.memory_growth or logs_regularly(survey, process)
+        # Its messages are the only sign of progress of a computation.
+        is_unknown = activity.read is None or (
+            not progress and process.unit and not unit_journal(survey, process.unit).ran
+        )
         yield BusyProcess(
             process=process.label,
             name=process.name,
@@ -115,7 +119,7 @@ def busy_processes(survey: Survey) -> Iterator[BusyProcess]:
             cpu_time=process.cpu,
             lifetime_cpu=ratio(processes(survey)[process.pid].cpu, kernel_uptime(survey) - process.started),
             nice=process.nice,
-            progress=None if activity.read is None else bool(progress),
+            progress=None if is_unknown else bool(progress),
             sleep_rate=activity.sleeps,
             target_cpu=sum(itertools.starmap(cpu_rate, lasting(survey))),
             disguise=_disguise(process, extract(r"^(/.*)$", programs[process.pid].text)),

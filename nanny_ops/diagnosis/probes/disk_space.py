@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from posixpath import dirname
 
 from nanny_ops.diagnosis.measure import Bytes, Probe, Share, ratio
-from nanny_ops.diagnosis.sources.mount_table import Mount, fstab, is_below, mount_of, mounts, statfs
+from nanny_ops.diagnosis.sources.mount_table import Mount, fstab, is_below, mount_of, mount_points, mounts, statfs
 from nanny_ops.diagnosis.sources.process_table import ALL, identify, open_files
 from nanny_ops.diagnosis.sources.proxmox_api import storages
 from nanny_ops.diagnosis.sources.recent_logs import logged, path_in
@@ -103,6 +103,7 @@ def _find_error(survey: Survey, space: DiskSpace) -> None:
 def _find_largest(survey: Survey, space: DiskSpace) -> None:
     """Follow the largest entry down the tree while it makes up a large part of its directory."""
     output = survey.run(f"du -a -x -k {shlex.quote(space.mount)} | sort -r -n | head -n 80")
+    survey.excuse(output)  # a large tree takes longer on any machine
     sizes = {path: int(size) * 1024 for size, path in output.findall(r"^(\d+)\t(/.*)$")}
     if not sizes:
         survey.skip(f"what fills {space.mount}: {output.failure}")
@@ -133,7 +134,7 @@ def _find_storage(survey: Survey, space: DiskSpace) -> None:
             space.storage = storage["storage"]
             if storage.get("is_mountpoint") or (space.mount == "/" and path.startswith(("/mnt/", "/media/"))):
                 expected.append(path)
-    absent = [path for path in expected if path not in {mount.path for mount in mounts(survey)}]
+    absent = [path for path in expected if path not in mount_points(survey)]
     space.unmounted_path = next((p for p in absent if is_below(space.largest, p) and is_below(p, space.mount)), "")
 
 
@@ -181,6 +182,7 @@ def _find_crowded(survey: Survey, space: DiskSpace) -> None:
     output = survey.run(
         f"find {shlex.quote(space.mount)} -xdev | grep -a -o '^.*/' | uniq -c | sort -r -n | head -n 400"
     )
+    survey.excuse(output)  # a large tree takes longer on any machine
     counts: Counter[str] = Counter()
     for count, directory in output.findall(r"^ *(\d+) (/.{1,400})/$"):
         while directory.strip("/") and not (space.mount == "/" and is_below(directory, "/usr/share")):

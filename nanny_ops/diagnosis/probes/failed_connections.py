@@ -131,6 +131,7 @@ def _measure(survey: Survey, client: str, unit: str, address: str, port: int) ->
         re.fullmatch(local_servers.USUAL_PORTS.get(port, "(?!)"), stem(name)) for name in (*asked.units, *asked.unused)
     )
     if not local:
+        local_servers.request(survey)[1].require_whole()  # else the address may be one of its own
         # The address of a name is unknown, so any connection to its port shows that the server may be back.
         known = re.fullmatch(r"[\d.]+|.*:.*", address)
         same = [p for p in sockets.peers(survey) if p.port == port and (p.address == address or not known)]

@@ -9,8 +9,17 @@ from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.decisive_line import gravity
 from nanny_ops.diagnosis.sources.log_line import LogLine
+from nanny_ops.diagnosis.sources.process_table import knows_all_processes
 from nanny_ops.diagnosis.sources.question_focus import focus, state_age
-from nanny_ops.diagnosis.sources.unit_table import Unit, installed, is_failing, is_skipped, unit_lines, units
+from nanny_ops.diagnosis.sources.unit_table import (
+    Unit,
+    failing_state,
+    installed,
+    is_skipped,
+    knows_all_names,
+    unit_lines,
+    units,
+)
 from nanny_ops.diagnosis.sources.unit_trails import trails
 from nanny_ops.diagnosis.survey import Survey, optional
 
@@ -22,7 +31,7 @@ class FollowedService:
     unit: str
     state: str
     user: str
-    failing: bool
+    failing: bool | None
     #: The question is about it.
     named: bool
     #: The question is about it, or about no other service.
@@ -39,7 +48,7 @@ class FollowedService:
     #: It was logged in the first seconds of a start that succeeded.
     at_start: bool
     #: systemd calls it active, since its init script succeeded, but it has no process.
-    vanished: bool
+    vanished: bool | None
     last_line: str
 
 
@@ -62,11 +71,12 @@ def followed_services(survey: Survey) -> Iterator[FollowedService]:
         shape = re.sub(r"\d+", "", line.text.partition(", client: ")[0].rpartition(" ... ")[2])
         named = name in asked.units or not trail.unit["ActiveState"]
         since = state_age(survey, trail.unit) if trail.unit["SubState"] == "running" else None
+        seems_gone = (trail.unit["SubState"], trail.unit.get("Type"), trail.processes) == ("exited", "forking", 0)
         yield FollowedService(
             unit=name,
             state=(trail.unit["ActiveState"] or "without a unit") if is_known else "in an unknown state",
             user=trail.user or "root",
-            failing=is_failing(trail.unit),
+            failing=failing_state(survey, trail.unit),
             named=named,
             concerned=named or asked.open,
             error=line.text,
@@ -78,7 +88,7 @@ def followed_services(survey: Survey) -> Iterator[FollowedService]:
             facts=trail.check.facts,
             server=trail.check.server,
             at_start=since is not None and line.age is not None and abs(since - line.age) <= 2,
-            vanished=(trail.unit["SubState"], trail.unit.get("Type"), trail.processes) == ("exited", "forking", 0),
+            vanished=None if seems_gone and not knows_all_processes(survey) else seems_gone,
             last_line=next((other.text for other in reversed(trail.lines) if other.text.strip()), "nothing"),
         )
 
@@ -88,7 +98,7 @@ def held_services(survey: Survey) -> Iterator[HeldService]:
     asked, table, loaded = focus(survey), installed(survey), optional(units, survey) or []
     absent = {unit["Id"] for unit in loaded if unit.get("LoadState") == "not-found"}
     known = {name.lower() for unit in table.values() for name in (unit["Id"], *unit.get("Names", "").split())}
-    for name in re.findall(r"[\w@.-]+\.service\b", survey.question)[:2] if loaded else []:
+    for name in re.findall(r"[\w@.-]+\.service\b", survey.question)[:2] if loaded and knows_all_names(survey) else []:
         if name not in known and "@" not in name:
             yield HeldService(unit=name, reason="missing", detail="systemd knows no unit of that name")
     for unit in (table[name] for name in asked.units if table[name]["ActiveState"] == "inactive"):

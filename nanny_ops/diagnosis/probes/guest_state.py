@@ -139,6 +139,7 @@ def guest_agent(survey: Survey) -> Iterator[GuestAgent]:
     status, options = api.guest_status(survey), str(api.guest_config(survey).get("agent", "")).split(",")
     if status.get("qmpstatus", status["status"]) == "running" and {"1", "enabled=1"} & set(options):
         ping = survey.run(f"qm agent {survey.scope.vmid} ping", "node")
+        survey.excuse(ping)
         if not ping.timed_out:
             ping.require(any_status=True)
         # The agent serves one caller at a time, and this investigation keeps it busy.

@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.log_line import FAILURE, LogLine
-from nanny_ops.diagnosis.sources.process_table import lasting, owns_kernel
+from nanny_ops.diagnosis.sources.process_table import knows_all_processes, lasting, owns_kernel
 from nanny_ops.diagnosis.sources.question_focus import is_named
 from nanny_ops.diagnosis.sources.recent_logs import kernel_lines, logged, recent_lines
 from nanny_ops.diagnosis.sources.service_parts import upgrade_of
 from nanny_ops.diagnosis.sources.unit_table import stem, units
-from nanny_ops.diagnosis.survey import Survey, Unchecked, optional
+from nanny_ops.diagnosis.sources.unit_trails import held_logs, knows_held_logs
+from nanny_ops.diagnosis.survey import Survey, Unchecked
 
 MAX_MESSAGES = 40
 #: Expressions whose group is the device. Floppy, optical and loop devices log errors in normal use.
@@ -54,7 +55,7 @@ class ProgramLog:
     error: str
     repeats: int
     fatal: bool
-    running: bool
+    running: bool | None
     named: bool
     upgrade: str
 
@@ -91,21 +92,29 @@ def program_logs(survey: Survey) -> Iterator[ProgramLog]:
     for line in recent_lines(survey):
         if line.source.startswith("/var/log/"):
             files.setdefault(line.source, []).append(line.text)
-    known = _SYSTEM_LOGS | {stem(unit["Id"]) for unit in (optional(units, survey) or [])}
     for path, texts in files.items():
         program = re.sub(r"[-_]err(or)?$", "", stem(path.split("/")[3]))
         errors = [text for text in texts[-3:] if re.search(FAILURE, text, re.IGNORECASE)]
-        if errors and program not in known:
+        # A service's state is systemd's to tell, so without the table of units no program is judged.
+        if errors and program not in _SYSTEM_LOGS and program not in {stem(unit["Id"]) for unit in units(survey)}:
             yield ProgramLog(
                 program=program,
                 file=path,
                 error=errors[-1],
                 repeats=sum(_shape(text) == _shape(errors[-1]) for text in texts),
                 fatal=bool(re.search(r"(?i)fatal|emerg|panic|abort|exit|start|conf", "\n".join(texts[-3:]))),
-                running=any(program in process.program.lower() for _, process in lasting(survey)),
+                running=_is_running(survey, program, path),
                 named=is_named(survey, program),
                 upgrade=upgrade_of(survey, program),
             )
+
+
+def _is_running(survey: Survey, program: str, path: str) -> bool | None:
+    """Return whether a process holds a log open, or has its name, as one that opens it for each line may."""
+    writers = {pid for pid, _, held in held_logs(survey) if held == path}
+    if any(process.pid in writers or program in process.program.lower() for _, process in lasting(survey)):
+        return True
+    return False if knows_all_processes(survey) and knows_held_logs(survey) else None
 
 
 PROBES = (

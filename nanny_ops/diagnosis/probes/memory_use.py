@@ -166,7 +166,9 @@ def _counted_kills(survey: Survey) -> Iterator[OomKill]:
     limits = {path: groups.limit_in(groups.by_name(output.files()), *_LIMITS) for path, output in outputs.items()}
     uptime = (optional(guest_status, survey) or {}).get("uptime") or (optional(kernel_uptime, survey) or 0.0)
     for path in sorted(limits, key=lambda path: limits[path] is None)[:1]:
-        if limits[path] or survey.scope.type == "container":
+        if not uptime and not readings.rate(path, "oom_kill"):
+            survey.skip("the age of counted kills is unknown")
+        elif limits[path] or survey.scope.type == "container":
             owner, unit = groups.describe(survey, groups.group_of(path))
             old = uptime > DAY and not readings.rate(path, "oom_kill")
             kill = OomKill(owner=owner, unit=unit, constraint="limit", kills=counts[path], limit=limits[path], old=old)

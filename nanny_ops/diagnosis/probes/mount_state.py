@@ -21,6 +21,7 @@ from nanny_ops.diagnosis.survey import Output, Survey, optional
 #: The owner that the kernel shows for an ID outside a user namespace's map.
 OVERFLOW_ID = 65534
 MAX_PATHS = 8
+_LOCAL = re.compile(r"ext[234]|xfs|btrfs|zfs|f2fs|vfat|tmpfs|overlay")
 _BROKEN = "(Transport endpoint is not connected|Socket not connected|Stale file handle|Host is down|Input/output error)"
 
 
@@ -36,7 +37,7 @@ class MountState:
     read_only: bool = False
     forced_read_only: bool = False
     bind_only: bool = False
-    configured: str = ""
+    configured: str | None = ""
     error: str = ""
     kernel_error: str = ""
 
@@ -64,8 +65,14 @@ def mount_state(survey: Survey) -> Iterator[MountState]:
     queries = statfs(survey)
     # If no mount responds, the access to the machine itself is slow.
     reachable = any(output.ok for _, output in queries)
-    for mount, output in queries:
-        if output.ran or (output.timed_out and reachable):
+    # On a busy machine any command may time out once. The kernel answers for a local file system from memory.
+    doubtful = [(m, output) for m, output in queries if output.timed_out and reachable and not _LOCAL.fullmatch(m.type)]
+    again = {mount.path: survey.run(output.command, reading=2) for mount, output in doubtful}
+    for mount, first in queries:
+        output = again.get(mount.path, first)
+        if output.ran or (output.timed_out and mount.path in again):
+            survey.excuse(first)
+            survey.excuse(output)
             yield _state(survey, mount, output)
         else:
             survey.skip(f"{mount.path}: {output.failure}")
@@ -100,12 +107,15 @@ def _state(survey: Survey, mount: Mount, output: Output) -> MountState:
     return measure
 
 
-def _configured(survey: Survey, mount: Mount) -> str:
-    points = [value.split(",") for value in (optional(lambda s: guest_devices(s, "mp"), survey) or {}).values()]
+def _configured(survey: Survey, mount: Mount) -> str | None:
+    devices = optional(lambda s: guest_devices(s, "mp"), survey)
+    points = [value.split(",") for value in (devices or {}).values()]
     if mount.type == "overlay" and not any(option.startswith("upperdir") for option in mount.superblock_options):
         return "ro"
     options = fstab(survey).get(mount.path) or next((point for point in points if f"mp={mount.path}" in point), [])
-    return "ro" if {"ro", "ro=1"} & set(options) else "rw" if options else ""
+    if not options:
+        return None if devices is None else ""
+    return "ro" if {"ro", "ro=1"} & set(options) else "rw"
 
 
 def access(survey: Survey) -> Iterator[Access]:
@@ -162,6 +172,8 @@ def _inode_times(survey: Survey, path: str) -> Output:
 
 def _still_denied(survey: Survey, lines: list[LogLine], times: Output | None) -> list[str]:
     """Return the denials, unless an owner or mode on the way to the path has changed since the last of them."""
+    if times and times.timed_out:
+        return []
     rows = times.findall(r"^(\d+) (\d+)$") if times else []
     # Writing changes both times; chown and chmod change only that of the inode.
     changed = max((int(inode) for content, inode in rows if int(inode) > int(content)), default=0)

@@ -48,7 +48,8 @@ class Resolver:
 
 
 def _status(output: Output) -> str:
-    status = "timed out" if output.timed_out else extract(r"status: (\w+)", output.require(any_status=True).text)
+    """Return the answer; the query reports a silent server itself, so one that was killed shows nothing."""
+    status = extract(r"status: (\w+)", output.require(any_status=True).text)
     if status := status or extract("(timed out|connection refused|unreachable|no servers)", output.text):
         return status
     raise Unchecked(output.failure)
@@ -58,7 +59,9 @@ def _query_all(survey: Survey, queries: list[str]) -> list[str]:
     """Return the status of each query; one that times out is repeated, since a single lost packet proves nothing."""
     first = [survey.run(f"dns {query}") for query in queries]
     last = [survey.run(output.command, reading=2) if _status(output) == "timed out" else output for output in first]
-    return [_status(again if again.ran else output) for output, again in zip(first, last, strict=True)]
+    return [
+        _status(again if again.ran or again.timed_out else output) for output, again in zip(first, last, strict=True)
+    ]
 
 
 def resolver(survey: Survey) -> Iterator[Resolver]:

@@ -43,7 +43,7 @@ class Gateway:
 
     interface: str
     link: str
-    has_route: bool
+    has_route: bool | None
     gateway: str = ""
     resolved: bool | None = None
     configured: bool
@@ -129,7 +129,7 @@ def gateway(survey: Survey) -> Iterator[Gateway]:
     yield Gateway(
         interface=name,
         link=states.get(name, ""),
-        has_route=has_route,
+        has_route=has_route if has_route or ipv6.whole else None,
         gateway=address,
         resolved=_resolved(survey, address) if address else None,
         configured="gateway" in _configuration(survey).text or "gw=" in network,
@@ -168,6 +168,8 @@ def path_mtu(survey: Survey) -> Iterator[PathMtu]:
         smaller = (
             {} if large.ok else {size: _ping(survey, address, size) for size in (mtu - 1, *COMMON_MTUS) if size < mtu}
         )
+        for output in smaller.values():
+            output.require(any_status=True)
         passes = mtu if large.ok else max((size for size, output in smaller.items() if output.ok), default=None)
         reported = bool(large.findall("(?i)frag needed|too long"))
         yield PathMtu(peer=address, mtu=mtu, passes=passes, large_lost=(passes or 0) < mtu - 1, reported=reported)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe
 from nanny_ops.diagnosis.sources.counters import extract, read_files
-from nanny_ops.diagnosis.sources.process_table import processes
+from nanny_ops.diagnosis.sources.process_table import knows_all_processes, processes
 from nanny_ops.diagnosis.sources.proxmox_api import NODE, pvesh
 from nanny_ops.diagnosis.sources.recent_logs import last_logged
 from nanny_ops.diagnosis.survey import Survey, optional
@@ -19,7 +19,8 @@ _MANAGERS = {"dpkg", "apt", "apt-get", "aptitude"}
 class Dpkg:
     """Work that dpkg has not finished; ``running`` is a package manager that may still finish it."""
 
-    interrupted: bool
+    #: Unknown if the package manager may be among processes that were not read.
+    interrupted: bool | None
     packages: str
     running: str
     error: str
@@ -65,8 +66,11 @@ def dpkg(survey: Survey) -> Iterator[Dpkg]:
     log = survey.run("tail -n 60 /var/log/apt/term.log").text if interrupted else ""
     table = optional(processes, survey) or {}
     managers = [p for p in table.values() if p.name in _MANAGERS and p.state not in "TZ"]
+    is_unsure = interrupted and not knows_all_processes(survey)
+    if is_unsure:
+        survey.skip("dpkg has unfinished work, and whether it still runs is unknown")
     yield Dpkg(
-        interrupted=interrupted,
+        interrupted=None if is_unsure else interrupted,
         packages=", ".join(packages) or ("its journal in /var/lib/dpkg/updates" if interrupted else ""),
         running=next((p.label for p in managers if p.command and "--audit" not in p.command), ""),
         error=extract(r"^(dpkg: error.*\n.*)", log),

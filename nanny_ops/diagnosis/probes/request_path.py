@@ -95,7 +95,9 @@ def upstreams(survey: Survey) -> Iterator[Upstream]:
     unbound = [route for route in distinct if is_dead(survey, route)]
     # The file may be a link to a socket, or a socket of a container, which /proc/net/unix does not show.
     paths = [path for route in unbound for path, port in route.servers if not port and is_plain(path)]
-    present = survey.run(f"stat -L -c '%F %n' {' '.join(paths)}").findall(r"^socket (.*)$") if paths else []
+    present = (
+        survey.run(f"stat -L -c '%F %n' {' '.join(paths)}").require_whole().findall(r"^socket (.*)$") if paths else []
+    )
     dead = [route for route in unbound if not {path for path, _ in route.servers} & set(present)]
     for route in distinct:
         measure = Upstream(

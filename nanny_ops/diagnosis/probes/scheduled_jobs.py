@@ -10,9 +10,9 @@ from nanny_ops.diagnosis.measure import Probe
 from nanny_ops.diagnosis.sources import cron_table
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.named_objects import is_plain, may_read
-from nanny_ops.diagnosis.sources.process_table import processes
+from nanny_ops.diagnosis.sources.process_table import knows_all_processes, processes
 from nanny_ops.diagnosis.sources.question_focus import focus, question_words
-from nanny_ops.diagnosis.sources.unit_table import installed
+from nanny_ops.diagnosis.sources.unit_table import UNKNOWN, installed
 from nanny_ops.diagnosis.survey import Output, Survey
 
 
@@ -43,14 +43,16 @@ def timers(survey: Survey) -> Iterator[ScheduledJob]:
     """Measure the timers of the services in the question that do not run."""
     table = installed(survey)
     idle = [
-        name for name in focus(survey).units if table[name]["ActiveState"] != "active" and name.endswith(".service")
+        name
+        for name in focus(survey).units
+        if table[name]["ActiveState"] not in {"active", UNKNOWN} and name.endswith(".service")
     ]
     names = [f"{name.removesuffix('.service')}.timer" for name in idle]
     properties = "LoadState,ActiveState,UnitFileState,LastTriggerUSec,TimersCalendar"
     outputs = {name: survey.run(f"systemctl show {shlex.quote(name)} -p {properties}") for name in names}
     for name, output in outputs.items():
         timer = dict(output.findall(r"^(\w+)=(.*)$"))
-        if timer.get("LoadState", "not-found") != "not-found":
+        if output.whole and timer.get("LoadState", "not-found") != "not-found":
             state = f"it is {timer.get('ActiveState')} and {timer.get('UnitFileState') or timer['LoadState']}"
             yield ScheduledJob(
                 job=name,
@@ -110,9 +112,10 @@ def _entry(survey: Survey, file: str, parts: list[str], outputs: dict[str, Outpu
     program = next(iter(_paths(parts)), "")
     # After an interpreter or a test, a path need not be executable or exist.
     direct = len(parts[0].split()) == (1 if "@" in parts[0] else 5) + file.startswith(("/etc/crontab", "/etc/cron.d"))
+    has_daemon = any("cron" in process.name for process in processes(survey).values())
     faults = {
         _ignored(survey, file): True,
-        "no cron daemon runs": not any("cron" in process.name for process in processes(survey).values()),
+        "no cron daemon runs": not has_daemon and knows_all_processes(survey),
         f"{file} must belong to root and be writable by nobody else": bool(
             re.fullmatch(r"\d*[2367]\d \S+|\d*[2367] \S+|\d+ (?!root$)\S+", texts.get("table", ""))
         ),

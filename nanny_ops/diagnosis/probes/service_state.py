@@ -1,6 +1,5 @@
 """Services that fail or restart, and ports that they cannot bind."""
 
-import itertools
 import re
 import shlex
 from collections.abc import Iterator
@@ -14,13 +13,11 @@ from nanny_ops.diagnosis.sources.process_table import Process, kernel_uptime, pr
 from nanny_ops.diagnosis.sources.question_focus import concerns, focus, state_age, suspects
 from nanny_ops.diagnosis.sources.recent_logs import logged, recent_lines
 from nanny_ops.diagnosis.sources.socket_table import listening, owners, udp_owners
-from nanny_ops.diagnosis.sources.unit_table import failure_reason, is_failing, unit_lines
+from nanny_ops.diagnosis.sources.unit_table import failure_reason, unit_lines
 from nanny_ops.diagnosis.sources.unit_trails import trails
 from nanny_ops.diagnosis.survey import Survey, Unchecked, optional
 from nanny_ops.diagnosis.suspected_changes import broke_with_change, upgrade_behind
 
-#: Failures at most this many seconds apart happened while a service was starting.
-START_SECONDS = 15
 BOOT_SECONDS = 300
 _IN_USE = r"address (already )?in use|EADDRINUSE|port.{0,20} already (in use|allocated)"
 
@@ -33,13 +30,13 @@ class Service:
     state: str
     result: str
     exit_status: str
-    restarts: int
+    restarts: int | None
     age: Seconds | None
-    failing: bool
+    failing: bool | None
     starting: bool
     #: It ran, and was then stopped or ended long after the boot.
     interrupted: bool
-    daemon: bool
+    daemon: bool | None
     expected: bool
     incidental: bool
     named: bool
@@ -75,13 +72,6 @@ class PortConflict:
     error: str
 
 
-def _keeps_failing(failures: list[float]) -> bool:
-    """Return whether failures of these ages continue; a service that only needed several starts is healthy."""
-    recent = sorted(age for age in failures if age < 600)
-    gaps = [older - newer for newer, older in itertools.pairwise(recent)]
-    return bool(gaps) and (max(gaps) > START_SECONDS or recent[0] <= 2 * max(gaps) + 2)
-
-
 def _was_interrupted(survey: Survey, changed: float, lines: list[LogLine]) -> bool:
     """Distinguish a service that has stopped from one that does its work at boot and exits."""
     init = (optional(processes, survey) or {}).get(1)
@@ -98,14 +88,14 @@ def services(survey: Survey) -> Iterator[Service]:
     for unit in suspects(survey):
         name, lines = unit["Id"], unit_lines(survey, unit["Id"])
         failures = [line.age or 0 for line in lines if "Failed with result" in line.text]
-        restarts = int(unit.get("NRestarts") or 0)
+        is_described = unit_table.is_described(unit)
         upgrade, upgrade_age = upgrade_behind(survey, name)
         changed = int(unit.get("StateChangeTimestampMonotonic") or 0) / 1e6
         age, trail = state_age(survey, unit), followed.get(name)
         line = trail.line if trail else None
         file = line.source if line and "/" in line.source else ""
         named = name in focus(survey).units or name in needed
-        failing = is_failing(unit) or (restarts >= 2 and _keeps_failing(failures))
+        failing = unit_table.failing_state(survey, unit)
         failed_for = unchanged_for(survey, "service", name) if failing else None
         if failed_for is not None and broke_with_change(survey, name):
             failed_for = None  # the journal knows a good state that the profiles have missed
@@ -117,12 +107,12 @@ def services(survey: Survey) -> Iterator[Service]:
             state=unit["ActiveState"],
             result=unit.get("Result", ""),
             exit_status=unit.get("ExecMainStatus", ""),
-            restarts=restarts,
+            restarts=int(unit.get("NRestarts") or 0) if is_described else None,
             age=age,
             failing=failing,
             starting=starting,
             interrupted=interrupted,
-            daemon=unit.get("Type") != "oneshot",
+            daemon=unit.get("Type") != "oneshot" if is_described else None,
             expected=unit_table.is_expected(unit) and not (unit.get("Job") and not starting),
             incidental=unit_table.is_incidental(unit),
             named=named and not left_over,
@@ -149,7 +139,7 @@ def _is_dispensable(survey: Survey, name: str) -> bool:
 
 def _result(unit: unit_table.Unit) -> str:
     status = f", status {unit['ExecMainStatus']}" if "ExecMainStatus" in unit else ""
-    return f"result {unit.get('Result')}{status}"
+    return f"result {unit.get('Result', 'unknown')}{status}"
 
 
 def _failed_before(upgrade_age: float, age: float | None, failures: list[float]) -> bool:

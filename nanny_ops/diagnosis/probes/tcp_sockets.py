@@ -9,8 +9,14 @@ from nanny_ops.diagnosis.sources import proxy_routes
 from nanny_ops.diagnosis.sources import socket_table as sockets
 from nanny_ops.diagnosis.sources.control_groups import by_name
 from nanny_ops.diagnosis.sources.counters import read_files
-from nanny_ops.diagnosis.sources.last_good_state import unchanged_for
-from nanny_ops.diagnosis.sources.process_table import descriptor_counts, identify, lasting, processes
+from nanny_ops.diagnosis.sources.last_good_state import is_comparison_lost, unchanged_for
+from nanny_ops.diagnosis.sources.process_table import (
+    descriptor_counts,
+    identify,
+    knows_all_processes,
+    lasting,
+    processes,
+)
 from nanny_ops.diagnosis.sources.question_focus import focus, is_named
 from nanny_ops.diagnosis.sources.recent_logs import last_logged
 from nanny_ops.diagnosis.sources.service_parts import upgrade_of
@@ -36,7 +42,7 @@ class Listener:
     #: The question has its number.
     named: bool = False
     #: A proxy on this machine passes requests to it, or may do so.
-    proxied: bool = False
+    proxied: bool | None = False
     #: It serves nobody: it has no proxy and no client, it is no port that is usually local, the question is about it,
     #: and either its package was just upgraded or the machine offers nothing else but SSH.
     unserved: bool = False
@@ -86,6 +92,7 @@ def listeners(survey: Survey) -> Iterator[Listener]:
         measure.unserved = measure.selected and not used and not sibling and (not public or bool(measure.upgrade))
         measure.unchanged_for = unchanged_for(survey, "port", f"tcp/{measure.port}")
         measure.unserved &= focus(survey).outage and measure.unchanged_for is None
+        measure.unserved &= knows_all_processes(survey) and not is_comparison_lost(survey)
         if not specific:
             measure.selected = not used and not any(other.port in _WEB_PORTS for other in public)
         elif measure.port not in ports and any(m.process == measure.process and not m.loopback_only for m in measures):
@@ -93,18 +100,22 @@ def listeners(survey: Survey) -> Iterator[Listener]:
         yield measure
     remote = {peer.port for peer in sockets.peers(survey) if not sockets.is_loopback(peer.address)}
     for port in sorted(ports - remote - {measure.port for measure in measures}):
+        sockets.require_all_listening(survey)
         yield Listener(port=port, listening=False, named=True)
 
 
-def _is_proxied(survey: Survey, measure: Listener, public: list[Listener]) -> bool:
+def _is_proxied(survey: Survey, measure: Listener, public: list[Listener]) -> bool | None:
     """Return whether a route leads to a port, or a web server or tunnel runs whose routes are unknown."""
-    routes = proxy_routes.in_use(survey).routes
+    # Without the processes it is unknown which proxies run, so each that is configured may.
+    routes = (proxy_routes.in_use if optional(processes, survey) else proxy_routes.configured)(survey).routes
     if any(port == measure.port for route in routes for _, port in route.servers):
         return True
     fronts = [other for other in public if other.port in _WEB_PORTS and other.process != measure.process]
     tunnels = {"cloudflared", "tailscaled", "frpc", "autossh", "stunnel4"}
     tunnel = any(process.name in tunnels for process in (optional(processes, survey) or {}).values())
-    return tunnel or (bool(fronts) and not routes and measure.port not in _LOCAL_BY_DEFAULT)
+    if tunnel or (fronts and not routes and measure.port not in _LOCAL_BY_DEFAULT):
+        return True
+    return False if proxy_routes.knows_all_routes(survey) else None
 
 
 def _listener(survey: Survey, port: int) -> Listener:

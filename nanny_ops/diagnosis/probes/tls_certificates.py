@@ -54,7 +54,7 @@ class CertificateName:
     name: str
     names: str
     port: int
-    matches: bool
+    matches: bool | None
 
 
 def certificate_names(survey: Survey) -> Iterator[CertificateName]:
@@ -72,7 +72,10 @@ def certificate_names(survey: Survey) -> Iterator[CertificateName]:
         served = {port: _names(output) for (queried, port), output in outputs.items() if queried == name}
         for port in [port for port in served if served[port]][:1]:
             matches = any({name, f"*.{name.partition('.')[2]}"} & set(names) for names in served.values())
-            yield CertificateName(name=name, names=", ".join(served[port]), port=port, matches=matches)
+            is_known = matches or all(outputs[name, other].ran for other in served)
+            yield CertificateName(
+                name=name, names=", ".join(served[port]), port=port, matches=matches if is_known else None
+            )
 
 
 def _names(output: Output) -> list[str]:
@@ -89,13 +92,16 @@ def certificates(survey: Survey) -> Iterator[Certificate]:
     outputs = {port: _handshake(survey, sockets[port]) for port in ports[:MAX_PORTS]}
     served = []
     for port, output in outputs.items():
+        if port not in _TLS_PORTS:
+            survey.excuse(output)  # a server of another protocol may never answer
         if certificate := _parse(survey, output, f"port {port}"):
             certificate.served, certificate.port = True, port
             certificate.process, certificate.unit = identify(survey, owners(survey).get(sockets[port].inode))
             served.append(certificate)
         elif port in _TLS_PORTS or output.missing:
             survey.skip(f"port {port}: {output.failure}")
-    files = _files(survey) if any(c.remaining < 0 for c in served) or (requested and not served) else []
+    serves_none = not served and not any(outputs[port].timed_out for port in outputs.keys() & _TLS_PORTS)
+    files = _files(survey) if any(c.remaining < 0 for c in served) or (requested and serves_none) else []
     for certificate in served or files:
         same = [file for file in files if file.subject == certificate.subject]
         certificate.file = next((file.location for file in same if file.not_after == certificate.not_after), "")

@@ -136,7 +136,7 @@ def python_environments(survey: Survey) -> Iterator[PythonEnvironment]:
     }
     for (unit, home), output in homes.items():
         made_for = output.findall(r"^/\S+/lib/python(3\.\d+)$")
-        if made_for and output.findall(r"^/\S+/pyvenv\.cfg$"):
+        if output.whole and made_for and output.findall(r"^/\S+/pyvenv\.cfg$"):
             exists = bool(output.findall("^regular file$"))
             version = extract(r"^/\S*bin/python(3\.\d+)$", output.text)
             yield PythonEnvironment(

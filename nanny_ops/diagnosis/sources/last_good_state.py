@@ -47,6 +47,11 @@ def comparison(survey: Survey) -> Comparison:
     return Comparison(history, present, at, profile_history.changes(history, present, at))
 
 
+def is_comparison_lost(survey: Survey) -> bool:
+    """Return whether a reading of the profiles timed out, which might have shown that something was always so."""
+    return any(output.command.startswith("profile ") for _, output in survey.lacked)
+
+
 def unchanged_for(survey: Survey, kind: str, name: str) -> float | None:
     """Return the age of the first profile, if a service or port has been as it is now ever since."""
     known = optional(comparison, survey)

@@ -48,7 +48,7 @@ def request(survey: Survey) -> tuple[Output, Output]:
 @shared
 def unix_sockets(survey: Survey) -> set[str]:
     """Return the paths on which something listens. Raises Unchecked."""
-    paths = request(survey)[0].require(any_status=True).findall(r" (/\S+)$")
+    paths = request(survey)[0].require(any_status=True).require_whole().findall(r" (/\S+)$")
     return {re.sub(r"^/var/run/", "/run/", path) for path in paths}
 
 
@@ -72,7 +72,10 @@ def listens(survey: Survey, address: Address) -> bool:
     asked = {"127.0.0.1", "::1"} if host in {"localhost", "0.0.0.0"} else {host}  # noqa: S104
     # A socket on :: usually takes IPv4 too, and /proc does not show whether it does.
     accepting = asked | {"::"} | (set() if ":" in host else {"0.0.0.0"})  # noqa: S104
-    return any(socket.port == port and socket.address in accepting for socket in sockets.listening(survey))
+    if any(socket.port == port and socket.address in accepting for socket in sockets.listening(survey)):
+        return True
+    sockets.require_all_listening(survey)
+    return False
 
 
 def live_pools(survey: Survey) -> str:
@@ -98,7 +101,7 @@ def idle_server(survey: Survey, address: Address, names: Iterable[str] = ()) -> 
 
     That a unit is stopped says nothing; its command, its name, its pool or the usual port must tie it to the address.
     """
-    if optional(units, survey) is None:  # then every unit would seem inactive
+    if optional(units, survey) is None:  # no unit is known to be idle
         return None
     idle = [unit for unit in installed(survey).values() if unit["ActiveState"] != "active" and not is_skipped(unit)]
     tied = [unit for unit in idle if not is_system(unit["Id"]) and _serves(survey, unit, address, set(names))]

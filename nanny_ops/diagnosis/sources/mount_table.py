@@ -70,7 +70,7 @@ def mounts(survey: Survey) -> list[Mount]:
 
 def mount_points(survey: Survey) -> set[str]:
     """Return the paths of all mounts, including those without data."""
-    return {unescape(path) for path in survey.run(_MOUNTINFO).findall(r"^(?:\S+ ){4}(/\S*)")}
+    return {unescape(path) for path in survey.run(_MOUNTINFO).require_whole().findall(r"^(?:\S+ ){4}(/\S*)")}
 
 
 def statfs(survey: Survey) -> list[tuple[Mount, Output]]:

@@ -202,7 +202,7 @@ def _interpreter(survey: Survey, unit: Unit, journal: Sequence[LogLine]) -> str:
         return ""
     python = f"{folder}/bin/python3"
     output = survey.run(f"ls -d {folder}/lib/python3*; readlink -f {python}; stat -L -c %F {python}")
-    made = output.findall(r"^/\S+/lib/python(3\.\d+)$")
+    made = output.findall(r"^/\S+/lib/python(3\.\d+)$") if output.whole else []
     current = extract(r"^/\S+/bin/python(3\.\d+)$", output.text)
     if made and not output.findall("^regular file$"):
         return f"The Python environment {folder} was made for Python {made[-1]}, whose interpreter is gone"

@@ -102,6 +102,13 @@ def processes_later(survey: Survey) -> dict[int, Process]:
     return _table(survey, [survey.twice(part.command)[1] for part in for_all(survey, _STAT)])
 
 
+@shared
+def knows_all_processes(survey: Survey) -> bool:
+    """Return whether every process was read with its command and service; only then is one known to be absent."""
+    outputs = [output for command in (_STAT, _COMMANDS, _UNITS) for output in for_all(survey, command)]
+    return optional(processes, survey) is not None and all(output.whole for output in outputs)
+
+
 def _table(survey: Survey, outputs: list[Output]) -> dict[int, Process]:
     details: dict[str, str] = {}
     for output in for_all(survey, _COMMANDS) + for_all(survey, _UNITS):
@@ -128,7 +135,8 @@ def _table(survey: Survey, outputs: list[Output]) -> dict[int, Process]:
                 command=details.get(f"/proc/{pid}/cmdline", "").strip(),
                 group=details.get(f"/proc/{pid}/cgroup", "").removeprefix("0::"),
             )
-    if not table:
+    # The beginning of the list lacks the youngest process, by which all ages are told.
+    if not table or not any(output.ran for output in outputs):
         raise Unchecked(outputs[0].failure)
     return table
 
@@ -160,11 +168,16 @@ def identify(survey: Survey, pid: int | None) -> tuple[str, str]:
     return (process.label, process.unit) if process else (f"PID {pid}" if pid else "", "")
 
 
+def list_open_files(survey: Survey, expression: str) -> list[Output]:
+    """Return the listings that :func:`open_files` parses."""
+    # With a second directory ls prints headings even if the glob has one match.
+    return for_all(survey, f"ls -l {ALL}/fd /proc/self/fd | grep -a -E '^/proc/|{expression}'")
+
+
 def open_files(survey: Survey, expression: str) -> list[tuple[int, int, str]]:
     """Return PID, descriptor and target of the open files that match an expression without single quotes."""
     files = []
-    # With a second directory ls prints headings even if the glob has one match.
-    for output in for_all(survey, f"ls -l {ALL}/fd /proc/self/fd | grep -a -E '^/proc/|{expression}'"):
+    for output in list_open_files(survey, expression):
         pid = ""
         for heading, descriptor, target in output.findall(r"^/proc/(\w+)/fd:$|^l.*? (\d+) -> (.*)$"):
             pid = heading or pid

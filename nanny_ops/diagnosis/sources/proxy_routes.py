@@ -104,6 +104,11 @@ def in_use(survey: Survey) -> Configuration:
     return _parse(lines)
 
 
+def knows_all_routes(survey: Survey) -> bool:
+    """Return whether the files of all proxies were read to their end."""
+    return all(_read(survey, proxy).whole for proxy in _FILES)
+
+
 @shared
 def running(survey: Survey) -> list[str]:
     """Return the proxies that have a process, leaving out those in guests and in Docker's containers."""

@@ -171,7 +171,9 @@ def concerns(survey: Survey, unit: Unit) -> bool:
         return True
     wanted = unit.get("Type") != "oneshot" and unit.get("UnitFileState") not in {"disabled", "transient", "masked"}
     wanted &= unit.get("LoadState") != "not-found"
-    recent = (state_age(survey, unit) or 0) < LEFT_OVER
+    wanted &= unit_table.is_described(unit)
+    age = state_age(survey, unit)
+    recent = age < LEFT_OVER if age is not None else not int(unit.get("StateChangeTimestampMonotonic") or 0)
     return wanted and recent and (asked.open or (asked.dead_end and is_failing(unit)))
 
 

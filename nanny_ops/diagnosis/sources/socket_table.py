@@ -63,6 +63,11 @@ def listening(survey: Survey) -> list[Socket]:
     return parse_sockets(survey.twice(_LISTENING)[0])
 
 
+def require_all_listening(survey: Survey) -> None:
+    """Raise Unchecked unless the list of listening sockets shows that nothing else listens."""
+    survey.run(_LISTENING).require_whole()
+
+
 @shared
 def listening_later(survey: Survey) -> list[Socket]:
     """Return the listening TCP sockets at the second reading. Raises Unchecked."""

@@ -1,5 +1,6 @@
 """Read the services of systemd or OpenRC."""
 
+import itertools
 import re
 import shlex
 
@@ -8,9 +9,17 @@ from nanny_ops.diagnosis.sources.decisive_line import reason_of
 from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.package_history import package_changes
 from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, journal_lines
-from nanny_ops.diagnosis.survey import Output, Survey, optional, shared
+from nanny_ops.diagnosis.survey import Output, Survey, Unchecked, optional, shared
 
 Unit = dict[str, str]
+#: The state of a unit that systemd did not tell.
+UNKNOWN = "unknown"
+#: Units that are asked for in one call, if systemd is too slow to describe all.
+MAX_ASKED = 24
+#: Failures at most this many seconds apart happened while a service was starting.
+START_SECONDS = 15
+#: The key that marks a unit of which only the state was read.
+_STATE_ONLY = "StateOnly"
 #: Units that fail in most containers or on most hardware without consequence.
 _INCIDENTAL = re.compile(
     r"systemd-(?!resolved|networkd\.|journald\.)|getty|console-|wait-online|openipmi|e2scrub|motd|fwupd|modprobe|kmod"
@@ -46,12 +55,65 @@ def units(survey: Survey) -> list[Unit]:
     openrc = survey.run("rc-status -a")
     _unit_files(survey)
     if output.missing or "not been booted with systemd" in output.text:
-        return _openrc_units(openrc)
-    if output.result.truncated:
-        survey.skip("there are too many services to read them all")
+        return _openrc_units(openrc.require_whole())
+    if output.result.status == "refused":
+        raise Unchecked(output.failure)
+    if not all(table.ok and table.whole for table in (output, details)):
+        return _asked_again(survey, output, details)
     more = {unit.get("Id"): unit for unit in _blocks(details)}
-    listed = [unit for unit in _blocks(output.require()) if {"Id", "ActiveState", "SubState"} <= unit.keys()]
-    return [more.get(unit["Id"], {}) | unit for unit in listed]
+    return [more.get(unit["Id"], {}) | unit for unit in _with_state(output)]
+
+
+def _asked_again(survey: Survey, output: Output, details: Output) -> list[Unit]:
+    """Return the states of all services from systemd's short list, and the properties of those in question."""
+    files = _unit_files(survey)[0].findall(r"^(\w[\w@.-]*)\.service +(\w+)")
+    likely = [f"{name}*" if name.endswith("@") else name for name, setting in files if _matters(survey, name, setting)]
+    first = _show(survey, [f"{name}.service" for name in likely])
+    states = _with_state(output) if output.ok and output.whole else _listed(survey)
+    shown = {unit["Id"]: unit for unit in _shown(first)}
+    rest = [unit["Id"] for unit in states if unit["Id"] not in shown and _is_in_question(survey, unit)]
+    shown |= {unit["Id"]: unit for unit in _shown(_show(survey, rest))}
+    if unread := [name for name in rest if name not in shown]:
+        survey.skip(f"only the state is known of {', '.join(unread)}")
+    else:
+        survey.excuse(output)
+        survey.excuse(details)
+    return [shown.get(unit["Id"]) or unit | {_STATE_ONLY: "yes"} for unit in states]
+
+
+def _listed(survey: Survey) -> list[Unit]:
+    """Return the states of the loaded services, which systemd sends in a single message. Raises Unchecked."""
+    output = survey.run("systemctl list-units --all --type=service --plain --no-legend").require().require_whole()
+    keys = ("Id", "LoadState", "ActiveState", "SubState")
+    return [dict(zip(keys, row, strict=True)) for row in output.findall(r"^(\S+\.service) +(\S+) +(\S+) +(\S+)")]
+
+
+def _matters(survey: Survey, name: str, setting: str) -> bool:
+    """Return whether a unit file is that of an application in use, or of something that the question names."""
+    is_used = setting == "enabled" or name.endswith("@")
+    return (is_used and not is_system(name)) or survey.mentions([stem(name)]) > 0
+
+
+def _is_in_question(survey: Survey, unit: Unit) -> bool:
+    if unit["ActiveState"] in {"failed", "activating"}:
+        return not is_incidental(unit)
+    is_named = survey.mentions([stem(unit["Id"])]) > 0 and unit.get("LoadState") != "not-found"
+    return is_named or (unit["SubState"] == "running" and not is_system(unit["Id"]))
+
+
+def _show(survey: Survey, names: list[str]) -> Output | None:
+    """Request all properties of some units; of too many, first those that the question names."""
+    names = sorted(names, key=lambda name: not survey.mentions([stem(name)]))[:MAX_ASKED]
+    properties = ",".join(dict.fromkeys(f"{_PROPERTIES},{_DETAILS}".split(",")))
+    return survey.run(f"systemctl show -p {properties} --all {shlex.join(names)}") if names else None
+
+
+def _shown(output: Output | None) -> list[Unit]:
+    return _with_state(output) if output and output.whole else []
+
+
+def _with_state(output: Output) -> list[Unit]:
+    return [unit for unit in _blocks(output) if {"Id", "ActiveState", "SubState"} <= unit.keys()]
 
 
 def _blocks(output: Output) -> list[Unit]:
@@ -80,7 +142,8 @@ def _unit_files(survey: Survey) -> tuple[Output, Output]:
 @shared
 def installed(survey: Survey) -> dict[str, Unit]:
     """Return all services by name, also the disabled and masked ones, which systemd does not load."""
-    loaded = optional(units, survey) or []
+    read = optional(units, survey)
+    loaded, (active, sub) = read or [], (UNKNOWN, UNKNOWN) if read is None else ("inactive", "dead")
     table = {unit["Id"]: unit for unit in loaded if unit.get("LoadState") != "not-found" or is_failing(unit)}
     files, local = _unit_files(survey)
     others = files.findall(r"^([^\s@]+\.service) +(disabled|masked|static|enabled|indirect)\b")
@@ -89,13 +152,42 @@ def installed(survey: Survey) -> dict[str, Unit]:
     if loaded and not any(unit["Id"].endswith(".service") for unit in loaded):
         others = [(name, "disabled") for name in local.findall(r"^/etc/init\.d/([\w-]+)$")]
     for name, setting in others:
-        table.setdefault(name, {"Id": name, "ActiveState": "inactive", "SubState": "dead", "UnitFileState": setting})
+        table.setdefault(name, {"Id": name, "ActiveState": active, "SubState": sub, "UnitFileState": setting})
     # dpkg masks the unit of a package that is removed and not purged.
     removed = {change.name for change in optional(package_changes, survey) or [] if change.action == "removed"}
     gone = {name for name, unit in table.items() if unit.get("UnitFileState") == "masked" and not is_failing(unit)}
     return {
         name: unit for name, unit in table.items() if name not in gone or name.removesuffix(".service") not in removed
     }
+
+
+def knows_all_names(survey: Survey) -> bool:
+    """Return whether a name that is not in the table of installed services is that of none."""
+    loaded = optional(units, survey)
+    return loaded is not None and all(map(is_described, loaded)) and _unit_files(survey)[0].whole
+
+
+def is_described(unit: Unit) -> bool:
+    """Return whether the properties of a unit were read; otherwise one that it lacks may have any value."""
+    return _STATE_ONLY not in unit and unit["ActiveState"] != UNKNOWN
+
+
+def _keeps_failing(lines: list[LogLine]) -> bool:
+    """Return whether a journal shows failures that continue; a service that only needed several starts is healthy."""
+    recent = sorted(age for line in lines if "Failed with result" in line.text and (age := line.age or 0) < 600)
+    gaps = [older - newer for newer, older in itertools.pairwise(recent)]
+    return bool(gaps) and (max(gaps) > START_SECONDS or recent[0] <= 2 * max(gaps) + 2)
+
+
+def failing_state(survey: Survey, unit: Unit) -> bool | None:
+    """Return whether a service has failed or is in a restart loop; None if a reading for that is lacking."""
+    if is_failing(unit):
+        return True
+    if is_described(unit) and int(unit.get("NRestarts") or 0) < 2:
+        return False
+    if _keeps_failing(unit_lines(survey, unit["Id"])):
+        return True
+    return False if unit["ActiveState"] != UNKNOWN and unit_journal(survey, unit["Id"]).ran else None
 
 
 def is_failing(unit: Unit) -> bool:
@@ -125,7 +217,7 @@ def is_skipped(unit: Unit) -> bool:
 def is_expected(unit: Unit) -> bool:
     """Return whether a service starts at boot; a generator enables PostgreSQL's clusters only at run time."""
     enabled = unit.get("UnitFileState") in {"enabled", "enabled-runtime"}
-    return enabled and not is_skipped(unit) and not unit.get("TriggeredBy")
+    return enabled and is_described(unit) and not is_skipped(unit) and not unit.get("TriggeredBy")
 
 
 def is_stopped(unit: Unit) -> bool:

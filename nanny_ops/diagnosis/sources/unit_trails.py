@@ -12,10 +12,11 @@ from nanny_ops.diagnosis.sources.counters import extract, known_time
 from nanny_ops.diagnosis.sources.decisive_line import gravity
 from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.named_objects import Check
-from nanny_ops.diagnosis.sources.process_table import open_files, processes
+from nanny_ops.diagnosis.sources.process_table import list_open_files, open_files, processes
 from nanny_ops.diagnosis.sources.question_focus import concerns, focus, question_words, state_age, suspects
 from nanny_ops.diagnosis.sources.recent_logs import DAY, JOURNAL, journal_lines
 from nanny_ops.diagnosis.sources.unit_table import (
+    UNKNOWN,
     Unit,
     installed,
     is_failing,
@@ -37,6 +38,7 @@ NO_LOGS = (
     r"[.-](gz|xz|zst|bz2|old|[0-9]+|journal.?)$|/[0-9]+[.]log$|/(tc|ddl_recovery.*)[.]log$"
     r"|access|audit|slow|query|nanny"
 )
+_HELD = " /.*([.](log|err|out)$|/logs?/)"
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 _MONTH = f"(?P<month>{'|'.join(_MONTHS)})"
 _CLOCK = r"(?P<clock>\d\d:\d\d:\d\d)"
@@ -62,7 +64,12 @@ class Trail:
 
 def held_logs(survey: Survey) -> list[tuple[int, int, str]]:
     """Return the log files that processes hold open."""
-    return open_files(survey, " /.*([.](log|err|out)$|/logs?/)")
+    return open_files(survey, _HELD)
+
+
+def knows_held_logs(survey: Survey) -> bool:
+    """Return whether a log that is not among them is known to be closed."""
+    return all(output.whole for output in list_open_files(survey, _HELD))
 
 
 @shared
@@ -220,7 +227,7 @@ def _decisive(survey: Survey, unit: Unit, logs: list[list[LogLine]]) -> LogLine 
     """Return why a service ended, or else the gravest error since it started."""
     journal, *files = logs
     since = state_age(survey, unit)
-    if unit["ActiveState"] in {"active", ""} and not _restarted(journal):
+    if unit["ActiveState"] in {"active", "", UNKNOWN} and not _restarted(journal):
         limit = min(3 * DAY, (since or 3 * DAY) + 5)
         current = [[line for line in log if (line.age or 0) <= limit] for log in logs]
         found = [decisive_line.latest_error([line for line in log if not _is_over(survey, line)]) for log in current]
