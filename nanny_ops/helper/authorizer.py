@@ -354,7 +354,7 @@ class Authorizer:
         if forbidden := policy.refuses_operation(INVESTIGATION, request.target):
             raise _refusal(forbidden)
         allowed = report(policy, "")
-        return replace(request, targets=allowed.targets, commands=allowed.commands)
+        return replace(request, targets=allowed.targets, commands=allowed.commands, folders=tuple(allowed.folders))
 
     def describe(self) -> HelperFacts:
         """Return the policy and keys in effect, and the reason if no job could start."""

@@ -81,7 +81,7 @@ class _Inspection:
     def _accept(self, index: int, command: DiagnosticCommand) -> Pipeline:
         if index >= MAX_COMMANDS:
             raise CommandRefused(f"A step may have {MAX_COMMANDS} commands.")
-        pipeline = parse(command.command, self._request.scope, command.on)
+        pipeline = parse(command.command, self._request.scope, command.on, self._request.folders)
         if forbidden := command_policy.refusal(self._policy, pipeline, self._request.target):
             raise CommandRefused(forbidden)
         if len(pipeline.stages) > 1 and any(builtin.kept_subject(stage.argv) for stage in pipeline.stages):
@@ -98,9 +98,8 @@ class _Inspection:
         refused = {key: _refused(reason) for key, line in pipelines.items() if (reason := peers.refusal(line))}
         permitted = {key: line for key, line in pipelines.items() if key not in refused}
         guest = self._request.scope.vmid if place.scope.type == "node" else None
-        results = [
-            result for batch in batches([*permitted.values()], guest) for result in self._run_batch(place, batch)
-        ]
+        calls = batches([*permitted.values()], guest, self._request.folders)
+        results = [result for batch in calls for result in self._run_batch(place, batch)]
         return refused | dict(zip(permitted, results, strict=True))
 
     def _run_batch(self, place: ScopeExec, batch: Batch) -> list[CommandResult]:

@@ -102,7 +102,13 @@ class Investigate:
             completion = answer.read(ChatCompletion)
             if (step := _step_of(completion)) is None:
                 return
-            request = RunStep(scope=record.scope, step=step, targets=allowed.targets, commands=allowed.commands)
+            request = RunStep(
+                scope=record.scope,
+                step=step,
+                targets=allowed.targets,
+                commands=allowed.commands,
+                folders=tuple(allowed.folders),
+            )
             async with self._slots:
                 content = msgspec.json.encode(await context.machine.do(request)).decode()
             number, turns = completion.turn, turns + 1

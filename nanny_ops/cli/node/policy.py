@@ -184,6 +184,7 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
     lists = ("operations", "modes", "targets", "scripts", "commands")
     rows += [(name, "all" if found[name] is None else ", ".join(found[name]) or "none") for name in lists]
     rows += [("read only", ", ".join(found["read_only"]))] if policy.read_only else []
+    rows += [("readable folders", ", ".join(found["folders"]))] if policy.folders else []
     rollbacks = "not allowed" if policy.refuses_rollbacks() else "allowed; ordered_rollbacks = false forbids them"
     rows.append(("ordered rollbacks", rollbacks))
     for name, feature, is_allowed in (

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store, metrics_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -16,6 +17,7 @@ from nanny_ops.control.fleet.store import inventory_store, proxmox_store, select
 from nanny_ops.control.investigations import rollback_evidence
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.agents.policy import FOLDER, MAX_FOLDERS
 from nanny_ops.protocol.diagnosis import Diagnosis, TimelineEntry
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.timeline import with_timeline
@@ -47,14 +49,23 @@ def system_context(tx: Tx, order: StoredOrder, now: datetime) -> dict[str, Any]:
     """Return the context for a model."""
     agent = _agent(tx, order)
     host = {"name": agent.hostname, "platform": agent.platform, "kernel": agent.kernel_version}
+    folders = readable_folders(tx, order)
     return {
         "now": stamp(now),
         "target": order.target,
+        **({"readable_folders": folders} if folders else {}),
         "recent_changes": recent_changes(tx, order, now),
         "host": {**host, **_last_metrics(tx, agent, now)},
         **_inventory(tx, agent, order.vmid, now),
         **rollback_evidence.for_investigation(tx, order, now),
     }
+
+
+def readable_folders(tx: Tx, order: StoredOrder) -> list[str]:
+    """Return the folders that the node's policy adds, as its agent has reported them; the node decides again."""
+    agent = agent_store.find(tx, order.agent_id)
+    policy = policies.get_policy(tx, agent) if agent else None
+    return [folder for folder in policy.folders if FOLDER.fullmatch(folder)][:MAX_FOLDERS] if policy else []
 
 
 def recent_changes(tx: Tx, order: StoredOrder, now: datetime) -> list[str]:

@@ -18,11 +18,11 @@ from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.action import Approvals, proposed_actions
-from nanny_ops.control.investigations.context import with_changes
+from nanny_ops.control.investigations.context import readable_folders, with_changes
 from nanny_ops.control.investigations.model import Decision
 from nanny_ops.control.investigations.planner import Planner
-from nanny_ops.control.investigations.step import check_step, limit_results, read_results
-from nanny_ops.control.investigations.transcripts import ASSISTANT, Transcript
+from nanny_ops.control.investigations.step import check_step, limit_results, read_results, with_omissions
+from nanny_ops.control.investigations.transcripts import ASSISTANT, RULES, Transcript
 from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -89,6 +89,8 @@ class Investigator:
                 room -= added.earlier_bytes
             results = await asyncio.to_thread(turn.read_results, turn.content, step.permitted)
             results = await asyncio.to_thread(limit_results, results, room)
+            if step.provider != RULES:
+                results = with_omissions(results)
             transcript = await self._update(
                 transcript, partial(transcripts.add_results, results=results, now=self.clock())
             )
@@ -169,9 +171,9 @@ class Investigator:
     ) -> None:
         now, content = self.clock(), decision.content
         if isinstance(content, DiagnosticStep):
-            transcripts.add_step(
-                tx, transcript, check_step(transcript, content, decision.provider, now, uses_shell=uses_shell), now
-            )
+            folders = readable_folders(tx, transcript.order)
+            step = check_step(transcript, content, decision.provider, now, uses_shell=uses_shell, folders=folders)
+            transcripts.add_step(tx, transcript, step, now)
             return
         if investigation_kind.spec_of(transcript.order).step:
             transcript.order = _finish_step(tx, transcript, status, now)

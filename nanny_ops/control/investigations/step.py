@@ -1,6 +1,6 @@
 """Filter the traffic between an investigation and its agent: only permitted steps, and only their results."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
 
@@ -30,18 +30,24 @@ MAX_ROWS, ERROR_CAP = 1000, 2000
 
 
 def check_step(
-    transcript: Transcript, requested: DiagnosticStep, provider: str, now: datetime, *, uses_shell: bool
+    transcript: Transcript,
+    requested: DiagnosticStep,
+    provider: str,
+    now: datetime,
+    *,
+    uses_shell: bool,
+    folders: Sequence[str] = (),
 ) -> InvestigationStep:
     """Split the next step into what the catalogue permits and what it refuses.
 
     An agent that ``uses_shell`` checks nothing itself, so a model may only contact hosts that the rules have found
-    in the target's configuration.
+    in the target's configuration. ``folders`` are those that the node's policy adds to what may be read.
     """
     permitted, refused = DiagnosticStep(reasoning=requested.reasoning), StepResults()
     peers = _known_peers(transcript) if uses_shell and provider != RULES else None
     for command in requested.commands:
         try:
-            _check_command(command, transcript.scope, peers, by_model=provider != RULES)
+            _check_command(command, transcript.scope, peers, folders, by_model=provider != RULES)
             permitted.commands.append(command)
         except NannyError as error:
             refused.command_results.append(replace(_failed(command, error.message), status="refused"))
@@ -100,11 +106,26 @@ def limit_results(results: StepResults, room: int) -> StepResults:
     return StepResults(command_results=kept, ebpf_results=traces)
 
 
-def _check_command(command: DiagnosticCommand, scope: Scope, peers: Collection[str] | None, *, by_model: bool) -> None:
+def with_omissions(results: StepResults) -> StepResults:
+    """End each filtered output with what it lacks, since no match behind a pipe would read as "not set"."""
+    return replace(results, command_results=[_with_omissions(result) for result in results.command_results])
+
+
+def _with_omissions(result: CommandResult) -> CommandResult:
+    notes = catalogue.omissions(result.command) if result.status == "exited" else []
+    if not notes:
+        return result
+    ending = "\n" if result.output and not result.output.endswith("\n") else ""
+    return replace(result, output=f"{result.output}{ending}[filtered: {'; '.join(notes)}]\n")
+
+
+def _check_command(
+    command: DiagnosticCommand, scope: Scope, peers: Collection[str] | None, folders: Sequence[str], *, by_model: bool
+) -> None:
     """Raise unless a command may be sent; ``peers`` is set for a model's command to an agent that checks nothing."""
-    pipeline = catalogue.parse(command.command, scope, command.on)
+    pipeline = catalogue.parse(command.command, scope, command.on, folders)
     if by_model and any(stage.entry.program in FOR_RULES for stage in pipeline.stages):
-        raise Forbidden("Only the rules visit pages; curl fetches a start page or a status page.")
+        raise Forbidden("Only the rules visit pages; curl fetches a start page, a status page or one that has failed.")
     if peers is None:
         return
     if paths := pipeline.open_ended_paths:

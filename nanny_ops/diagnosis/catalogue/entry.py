@@ -9,9 +9,13 @@ from typing import Literal
 
 import msgspec
 
+from nanny_ops.diagnosis.catalogue import paths
+
 _FOLDER = Path(__file__).parent
 #: Programs that a model may not use: a line in a log could talk it into requesting any page.
 FOR_RULES = frozenset({"visit"})
+#: Built-in programs, which nobody can know by their name.
+EXPLAINED = ("sql", "dns", "compare-settings", "inspect-program")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,6 +25,8 @@ class Entry:
     name: str
     topic: str
     about: str
+    #: What the usual program would print and this one does not; a model is told with each output.
+    omits: str = ""
     #: Letters of short options without a value.
     flags: str = ""
     #: Other options: ``--all``, ``-n,--lines=N``, or ``-b=N?`` if the value is optional.
@@ -99,13 +105,15 @@ def queries() -> dict[str, dict[str, str]]:
 def summary() -> str:
     """Describe the catalogue for a model's prompt: only the programs, since a refusal names their permitted forms."""
     on_node = {name for name, group in entries().items() if any(entry.runs in {"both", "node"} for entry in group)}
-    own_forms = [form for name in ("sql", "dns") for entry in entries()[name] for form in entry.forms]
+    built_in = [f"{'; '.join(entry.forms)}: {entry.about}" for name in EXPLAINED for entry in entries()[name]]
     in_target = entries().keys() - on_node - FOR_RULES
     return (
         f"Only these programs run, with their usual read-only options: {' '.join(sorted(in_target))}\n"
         f'Also these, which for a guest can run with "on": "node": {" ".join(sorted(on_node))}\n'
-        f"Two are built in: {'; '.join(own_forms)}\n"
+        f"These are built in; there is no diff or ldd. {' '.join(built_in)}\n"
         "Pipes to filters such as grep work. Paths are absolute and may have wildcards. No variables, substitution, "
-        "loops or redirection to files. Files with secrets cannot be read. Only hosts that the target already uses "
-        "can be contacted. A refusal says what is permitted."
+        "loops or redirection to files. Only hosts that the target already uses can be contacted. curl gets their "
+        "start and status pages; from localhost on port 80 or 443 also, with -H 'Host: NAME' if needed, a path "
+        "without a query that the access log has with a status of 5xx. A refusal says what is permitted.\n"
+        f"{paths.describe()}"
     )

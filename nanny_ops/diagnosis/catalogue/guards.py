@@ -9,6 +9,7 @@ import shlex
 from collections.abc import Sequence
 
 from nanny_ops.diagnosis.catalogue.lexer import Word
+from nanny_ops.diagnosis.catalogue.value_types import match_type
 
 _STRING = r'"([^"\\]|\\.)*"'
 #: The environment of a container in each form of its configuration, and the key of a subscription. The expressions
@@ -36,6 +37,11 @@ _ON_THE_BUS = {
     r"networkctl\b.*": "systemd-networkd",
     r"timedatectl .*timesync.*": "systemd-timesyncd",
 }
+_ACCESS_LOGS = "/var/log/nginx/*access*log /var/log/apache2/*access*log /var/log/httpd/*access*log"
+_NOT_LOGGED = (
+    "Not requested: beside start and status pages, only a path is that the last 2000 lines of an access log of nginx "
+    "or Apache have as a GET without a query and with a status of 5xx."
+)
 
 
 def guarded(argv: Sequence[str], call: Sequence[Word]) -> tuple[Word, ...]:
@@ -45,7 +51,7 @@ def guarded(argv: Sequence[str], call: Sequence[Word]) -> tuple[Word, ...]:
         return _run_by(_HIDE, _as_json(call))
     if argv[0] == "pct" and {"config", "pending"} & set(argv):
         return _run_by(_HIDE, call)
-    if obstacle := _obstacle(line):
+    if obstacle := _obstacle(line) or _unlogged(argv):
         condition, reason = obstacle
         return _run_by(f'if {condition}; then echo "{reason}"; exit 1; fi; exec "$@"', call)
     return tuple(call)
@@ -74,6 +80,19 @@ def _obstacle(line: str) -> tuple[str, str] | None:
         loaded = f"grep -qsx {table[2]} /proc/net/{table[1]}_tables_names"
         return f"{legacy} && ! {loaded}", f"The table {table[2]} is not loaded, so it has no rules."
     return None
+
+
+def _unlogged(argv: Sequence[str]) -> tuple[str, str] | None:
+    """Return the condition under which curl would request a page that no user has seen fail.
+
+    Any client gets a path into the log with 403 or 404, and the server may trust localhost more than it. With 5xx the
+    server has at least tried to serve that request.
+    """
+    urls = [text for text in argv if argv[0] == "curl" and match_type("URL|OWNURL", text) == "OWNURL"]
+    paths = [re.sub(r"[.+]", r"[\g<0>]", re.sub(r"^(https?://)?[^/]*", "", url)) for url in urls]
+    lines = [shlex.quote(f'^[^"]*"GET {path} HTTP/[0-9.]+" 5[0-9][0-9] ') for path in paths]
+    tests = [f"! tail -q -n 2000 {_ACCESS_LOGS} 2>/dev/null | grep -a -q -E {line}" for line in lines]
+    return (" || ".join(tests), _NOT_LOGGED) if tests else None
 
 
 def _as_json(call: Sequence[Word]) -> list[Word]:

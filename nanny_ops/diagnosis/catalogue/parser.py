@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from nanny_ops.diagnosis.catalogue import arguments, lexer, paths
-from nanny_ops.diagnosis.catalogue.entry import Entry, entries
+from nanny_ops.diagnosis.catalogue.entry import EXPLAINED, Entry, entries
 from nanny_ops.diagnosis.catalogue.lexer import Call, Word
 from nanny_ops.diagnosis.catalogue.pipeline import Pipeline, Stage
 from nanny_ops.diagnosis.catalogue.value_types import PATH_TYPES
@@ -24,14 +24,18 @@ _INSTEAD = {
     "wget": "curl",
     "telnet": "nc",
     "ncdu": "du",
+    **dict.fromkeys(("diff", "cmp", "sdiff", "comm"), "compare-settings"),
+    **dict.fromkeys(("ldd", "readelf", "objdump"), "inspect-program"),
 }
+_NO_ENVIRONMENT = "lines with Environment= or SetCredential"
 _ENVIRONMENT_FILTER = ["grep", "-vE", "^[[:space:]]*(Environment *=|SetCredential)"]
 
 
-def parse(line: str, scope: Scope, on: str = "target") -> Pipeline:
+def parse(line: str, scope: Scope, on: str = "target", folders: Sequence[str] = ()) -> Pipeline:
     """Parse a command line that is to run in the target of ``scope``, or with ``on="node"`` on its node.
 
-    The prefix ``timeout SECONDS`` shortens the time limit. Raises CommandRefused with the nearest permitted form.
+    The prefix ``timeout SECONDS`` shortens the time limit. ``folders`` are readable too, by the node's policy.
+    Raises CommandRefused with the nearest permitted form.
     """
     calls = lexer.split(line)
     limits = [limit for call in calls if (limit := _strip_prefixes(call))]
@@ -40,7 +44,7 @@ def parse(line: str, scope: Scope, on: str = "target") -> Pipeline:
         calls[0].operator = ""
     node_only = any(entry.runs == "node" for entry in entries().get(calls[0].words[0].text, []))
     on_node = scope.type != "node" and (on == "node" or node_only)
-    stages = tuple(_hide_environment([_stage(call, scope, on_node) for call in calls]))
+    stages = tuple(_hide_environment([_stage(call, scope, on_node, folders) for call in calls]))
     pipeline = Pipeline(
         stages=stages,
         seconds=min([max(stage.entry.seconds for stage in stages), *limits]),
@@ -52,14 +56,27 @@ def parse(line: str, scope: Scope, on: str = "target") -> Pipeline:
     return pipeline
 
 
+def omissions(line: str) -> list[str]:
+    """Say what the programs of an accepted command line leave out of their output before any filter sees it."""
+    notes = []
+    for call in lexer.split(line):
+        _strip_prefixes(call)
+        argv = [word.text for word in call.words]
+        omitted = [_NO_ENVIRONMENT] if _shows_environment(argv) else [one.omits for one in entries().get(argv[0], [])]
+        notes += [f"{argv[0]} omits {what}" for what in omitted if what]
+    return list(dict.fromkeys(notes))
+
+
+def _shows_environment(argv: Sequence[str]) -> bool:
+    selects = any(re.match(r"-[alq]*[pP]|--property", text) for text in argv)
+    return argv[0] == "systemctl" and ("cat" in argv or ("show" in argv and not selects))
+
+
 def _hide_environment(stages: Sequence[Stage]) -> Iterator[Stage]:
     """Add a filter after each command that prints all settings of a unit, unless it has that filter."""
     for stage, following in itertools.zip_longest(stages, stages[1:]):
         yield stage
-        if stage.entry.program != "systemctl":
-            continue
-        selects = any(re.match(r"-[alq]*[pP]|--property", text) for text in stage.argv)
-        if "cat" not in stage.keywords and ("show" not in stage.keywords or selects):
+        if not _shows_environment(stage.argv) or stage.keywords.isdisjoint({"cat", "show"}):
             continue
         if "--value" in stage.keywords:
             raise CommandRefused("The option --value of systemctl needs -p.")
@@ -99,7 +116,7 @@ def _strip_prefixes(call: Call) -> int | None:
     return limit
 
 
-def _stage(call: Call, scope: Scope, on_node: bool) -> Stage:
+def _stage(call: Call, scope: Scope, on_node: bool, folders: Sequence[str] = ()) -> Stage:
     program, *given = call.words
     failures: list[tuple[CommandRefused, Entry]] = []
     for entry in _candidates(call, scope, on_node):
@@ -109,7 +126,7 @@ def _stage(call: Call, scope: Scope, on_node: bool) -> Stage:
             failures.append((error, entry))
             continue
         guest = (scope.vmid or 0) if on_node else None
-        typed = [paths.check(word, guest) if word.type in PATH_TYPES else word for word in typed]
+        typed = [paths.check(word, guest, folders) if word.type in PATH_TYPES else word for word in typed]
         return Stage(entry=entry, words=(program, *typed), operator=call.operator, redirect=call.redirect)
     failure, nearest = max(failures, key=lambda pair: pair[0].details["progress"])
     options = f" Options: {nearest.option_list}" if nearest.option_list else ""
@@ -122,6 +139,8 @@ def _candidates(call: Call, scope: Scope, on_node: bool) -> list[Entry]:
     if program not in entries():
         similar = [_INSTEAD[program]] if program in _INSTEAD else difflib.get_close_matches(program, entries(), 1, 0.75)
         hint = _permitted(entries()[similar[0]]) if similar else "A change can be proposed in the plan."
+        if similar and similar[0] in EXPLAINED:
+            hint += f" It shows: {entries()[similar[0]][0].about}"
         raise CommandRefused(f"'{program[:60]}' is not in the catalogue of read-only commands. {hint}")
     places = {"both", "node"} if on_node else {"both", "target"}
     candidates = [entry for entry in entries()[program] if scope.type == "node" or entry.runs in places]

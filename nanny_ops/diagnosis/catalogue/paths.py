@@ -6,7 +6,7 @@ wildcards, recursion and symbolic links are resolved.
 
 import re
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import cache
@@ -15,6 +15,7 @@ from pathlib import Path
 from nanny_ops.diagnosis.catalogue.lexer import Word
 from nanny_ops.diagnosis.catalogue.value_types import match_type
 from nanny_ops.errors import CommandRefused
+from nanny_ops.protocol.agents.policy import FOLDER
 
 _GUEST = re.compile(
     r"(?:/(?:lxc|qemu|qemu-server|qemu\.slice|images|firewall)/|\b(?:vm|subvol|base|basevol|lxc|qemu|lock|config)-+"
@@ -34,13 +35,25 @@ def readable(guest: int | None) -> list[str]:
     return patterns("system") + patterns("public") if guest is None else patterns("node_of_guest", guest)
 
 
+def describe() -> str:
+    """Say in few words which files can be read, for a model's prompt."""
+    return (
+        "Any path can be listed. Readable are /proc, /sys, /var/log and cron tables; if every user may read them, also "
+        "/etc, /usr/lib, /usr/share, *.conf and *.log; and what is below readable_folders of the context, if it has "
+        "any. Nothing else in /opt, /srv, /var/www or /usr/local is, and never keys, .env or other files with secrets."
+    )
+
+
 def guests_in(text: str) -> set[int]:
     """Return the guests that a path, volume name or task ID refers to."""
     return {int(vmid) for vmid in _GUEST.findall(text)}
 
 
-def check(word: Word, guest: int | None) -> Word:
-    """Return a path in normal form; ``guest`` is set for a command on that guest's node. Raises CommandRefused."""
+def check(word: Word, guest: int | None, folders: Sequence[str] = ()) -> Word:
+    """Return a path in normal form. Raises CommandRefused.
+
+    ``guest`` is set for a command on that guest's node; ``folders`` are those that the node's policy adds in a target.
+    """
     path = re.sub(r"/(?:\.?/|\.$)+", "/", word.text)
     parts = path.split("/")
     if ".." in parts or (word.glob and any(part[:1] == "." and fnmatchcase("..", part) for part in parts)):
@@ -51,7 +64,7 @@ def check(word: Word, guest: int | None) -> Word:
     if guest is not None:
         _check_on_node(word, guest)
     if word.type in {"FILE", "TREE"}:
-        _check_content(word, guest)
+        _check_content(word, guest, folders if guest is None else ())
     if word.type in {"OPENED", "CERT"}:
         _check_no_device(word)
     return word
@@ -78,14 +91,23 @@ def _check_on_node(word: Word, guest: int) -> None:
         )
 
 
-def _check_content(word: Word, guest: int | None) -> None:
+def _check_content(word: Word, guest: int | None, folders: Sequence[str]) -> None:
     path = word.text
     if _may_be_secret(word):
         raise CommandRefused(f"{path[:120]} may hold secrets and is not read; name other files, or use 'ls -l'.")
-    if not _matches(path, readable(guest)) and not (word.type == "TREE" and _matches(path + "/", readable(guest))):
+    allowed = readable(guest) + [f"{folder}/*" for folder in folders]
+    if not _matches(path, allowed) and not (word.type == "TREE" and _matches(path + "/", allowed)):
         raise CommandRefused(
-            f"{path[:120]} is not read; logs, configuration files, /proc and /sys are. 'ls -l' shows any path."
+            f"{path[:120]} is not read: readable are /proc, /sys, /var/log, /etc, /usr/lib, /usr/share, *.conf, *.log "
+            f"and the folders in the node's policy ({', '.join(folders)[:300] or 'none'}). To add one, its owner runs "
+            f"'nanny-agent allow {_folder_for(word)}' on the node. 'ls -l' shows any path."
         )
+
+
+def _folder_for(word: Word) -> str:
+    """Return a folder with which a policy would allow a path, or a placeholder if there is none."""
+    folder = word.text.rstrip("/") if word.type == "TREE" else word.text.rpartition("/")[0]
+    return folder if FOLDER.fullmatch(folder) else "FOLDER"
 
 
 def _may_be_secret(word: Word) -> bool:

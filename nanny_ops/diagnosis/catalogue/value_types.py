@@ -78,6 +78,14 @@ TYPES: dict[str, tuple[str, str]] = {
         rf"(?:https?://)?(?:\w[\w.-]*|\[::1\])(?::\d{{1,5}})?(?:/(?:{_STATUS_PAGE}(?:\?(?:pretty|auto|full))?)?)?",
         "the start page or a status page of a HOST",
     ),
+    "OWNURL": (
+        (
+            rf"(?:https?://)?(?:localhost|127\.0\.0\.1|\[::1\])(?::(?:80|443))?(?!.*(?i:{ACTIONS}|secret|passw|token))"
+            r"(?:/\w[\w.~+-]{0,99}){0,12}/?"
+        ),
+        "a page of localhost on port 80 or 443, without a query or a word such as `delete`",
+    ),
+    "HOSTHEADER": (r"(?i)host: ?\w[\w.-]{0,252}", "`Host: NAME`"),
     "OWNPAGE": (
         rf"(?:\d+(?:\.\d+){{3}}|::1)=https?://\w[\w.-]*:\d{{1,5}}(?!.*(?i:{ACTIONS}))(?=/)(?:/\w[\w.~+-]*)*/?",
         "`ADDRESS=URL`: an address of the target, and a page with its port, without a query or a word such as `delete`",

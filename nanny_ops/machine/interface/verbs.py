@@ -463,9 +463,10 @@ class RunStep:
     seconds: ClassVar[int] = 130
     scope: Scope
     step: DiagnosticStep
-    #: What the local policy allows; None allows all. The helper replaces both by those of its own policy.
+    #: What the local policy allows; None allows all. The helper replaces all three by those of its own policy.
     targets: list[str] | None = None
     commands: list[str] | None = None
+    folders: tuple[str, ...] = ()
 
     @property
     def target(self) -> str:

@@ -2,6 +2,7 @@
 
 import re
 import secrets
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -25,6 +26,10 @@ _KINDS = {
     ("FILE", False): "file", ("FILE", True): "files", ("TREE", False): "tree", ("TREE", True): "trees",
     ("OPENED", False): "open", ("OPENED", True): "opens", ("CERT", False): "open", ("CERT", True): "opens",
 }  # fmt: skip
+_REFUSED = (
+    "it may hold secrets, is no regular file, has too narrow a mode, or is a link to a file that is not readable. "
+    "'namei -l PATH' shows its mode and links."
+)
 _PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]{0,32}PRIVATE KEY-----\n[\w+/=\n]*")
 
 
@@ -34,6 +39,8 @@ class Batch:
 
     pipelines: Sequence[Pipeline]
     guest: int | None = None
+    #: The folders that the node's policy adds to what may be read in a target.
+    folders: Sequence[str] = ()
     #: Begins the lines that separate results; output cannot forge them, as the programs never see it.
     mark: str = field(default_factory=lambda: secrets.token_hex(12))
 
@@ -47,7 +54,7 @@ class Batch:
             "MARK": self.mark,
             "LIMIT": seconds,
             "LANES": min(LANES, len(self.pipelines)),
-            "SCRIPT": _script(self.guest),
+            "SCRIPT": _script(self.guest, self.folders),
             "BATCH": FS.join(map(_encode, self.pipelines)),
         }
         settings = [f"{name}={value}" for name, value in environment.items()]
@@ -77,7 +84,7 @@ class Batch:
             duration_ms=max(0, round(seconds * 1000)),
         )
         if "refused" in notes:
-            error = f"{notes['refused'][:200]} is not read: it may hold secrets, or is no regular file."
+            error = f"{notes['refused'][:200]} is not read: {_REFUSED}"
             return replace(result, status="refused", exit_code=126, error=error)
         if "missing" in notes:
             error = f"{notes['missing'][:60]} is not installed."
@@ -91,24 +98,26 @@ class Batch:
         return replace(result, status="failed", exit_code=-1, error="The command was killed or could not be started.")
 
 
-def batches(pipelines: Sequence[Pipeline], guest: int | None) -> Iterator[Batch]:
+def batches(pipelines: Sequence[Pipeline], guest: int | None, folders: Sequence[str] = ()) -> Iterator[Batch]:
     """Divide commands into as few batches as the size of a call allows."""
     start = size = 0
     for index, pipeline in enumerate(pipelines):
         length = len(_encode(pipeline))
         if size and size + length > MAX_ENCODED:
-            yield Batch(pipelines[start:index], guest)
+            yield Batch(pipelines[start:index], guest, folders)
             start, size = index, 0
         size += length
     if size:
-        yield Batch(pipelines[start:], guest)
+        yield Batch(pipelines[start:], guest, folders)
 
 
-def _script(guest: int | None) -> str:
+def _script(guest: int | None, folders: Sequence[str]) -> str:
+    added = [f"{shlex.quote(folder)}/*" for folder in folders if guest is None]
     lists = {
         "secret": paths.patterns("secret"),
         "system": paths.patterns("system") if guest is None else paths.readable(guest),
         "public": paths.patterns("public") if guest is None else ["''"],
+        "added": added or ["''"],
     }
     lines = [f"FS='{FS}' GS='{GS}' RS='{RS}' US='{US}' NL='\n'"]
     lines += [f"is_{name}() {{ case $1 in {'|'.join(items)}) ;; *) false ;; esac; }}" for name, items in lists.items()]

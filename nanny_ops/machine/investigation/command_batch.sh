@@ -3,7 +3,8 @@
 #
 # The commands are data and are never evaluated: $BATCH is split at ASCII separators into commands (FS), pipelines (GS),
 # stages (RS) and words (US). They are passed in the environment, like this script, so that `ps | grep` does not find
-# them. command_batch.py defines is_secret, is_system and is_public, and reads the lines that begin with $MARK.
+# them. command_batch.py defines is_secret, is_system, is_public and is_added, and reads the lines that begin with
+# $MARK.
 set -f
 
 # Succeed if the content of a file may be read.
@@ -24,6 +25,12 @@ may_read() {
   # The environment of a container holds its passwords; pct config shows the rest of such a file.
   case $real in /etc/pve/*.conf) ! grep -qE '^(env|lxc\.environment)' "$real" || return 1 ;; esac
   is_system "$real" && return 0
+  # In a folder that the policy adds, a file that only its owner may read counts as a secret, unless it is a log.
+  if is_added "$real"; then
+    case $real in *.log) return 0 ;; esac
+    [ -n "$(find "$real" -perm -040 -o -perm -004)" ] && ! grep -q 'PRIVATE KEY-' "$real"
+    return
+  fi
   is_public "$real" && [ -n "$(find "$real" -perm -004)" ] || return 1
   case $real in *.log) ;; *) is_reachable "$real" && ! grep -q 'PRIVATE KEY-' "$real" ;; esac
 }

@@ -10,7 +10,10 @@ from typing import Any, get_args
 from nanny_ops.errors import SettingsError
 from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.agents.policy import (
+    FOLDER,
+    FOLDER_FORM,
     GUESTS,
+    MAX_FOLDERS,
     NO_IMAGES,
     PolicyReport,
     allows_own_scripts,
@@ -66,6 +69,8 @@ class Policy:
     #: Where scripts may run that did not come with the agent's package: in ``guests``, on the ``host``.
     own_scripts: frozenset[str] | None = None
     commands: frozenset[str] | None = None
+    #: Folders of applications, in any target, whose files investigations may read too.
+    folders: frozenset[str] = frozenset()
     signatures: str = ""
     threshold: int = 1
     times: Times | None = None
@@ -217,6 +222,7 @@ def report(policy: Policy, path: str) -> PolicyReport:
         own_scripts=_sorted(policy.own_scripts),
         shipped_scripts={} if policy.own_scripts is None else dict(shipped.digests()),
         commands=_sorted(policy.commands),
+        folders=sorted(policy.folders),
         signatures=policy.signatures or ANY_KEY,
         threshold=policy.threshold,
         times=list(policy.times.written) if policy.times is not None else None,
@@ -279,6 +285,16 @@ def _texts(path: str, key: str, value: Any) -> list[str]:
     return value
 
 
+def _folders(path: str, key: str, value: Any) -> frozenset[str]:
+    folders = frozenset(text.removesuffix("/") or text for text in _texts(path, key, value))
+    for folder in sorted(folders):
+        if not FOLDER.fullmatch(folder):
+            raise SettingsError(f"'{key}' in {path} cannot have '{folder}'; write {FOLDER_FORM}.")
+    if len(folders) > MAX_FOLDERS:
+        raise SettingsError(f"'{key}' in {path} may have {MAX_FOLDERS} entries; name a folder above several.")
+    return folders
+
+
 def _boolean(path: str, key: str, value: Any) -> bool:
     value = toml_file.unquoted(value)
     if not isinstance(value, bool):
@@ -312,6 +328,7 @@ _SHAPES = {
     "scripts": (re.compile("[0-9a-f]{64}"), "the SHA-256 of a script, in hex"),
 }
 _READERS: dict[str, Callable[[str, str, Any], Any]] = {
+    "folders": _folders,
     "signatures": _mode,
     "threshold": _count,
     "times": _texts,

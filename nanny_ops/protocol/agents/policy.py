@@ -1,5 +1,6 @@
 """The policy of a machine as its agent reports it; the control plane can read it, but not change it."""
 
+import re
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Annotated, Literal
@@ -33,6 +34,15 @@ POLICY_FEATURES: dict[PolicyFeature, str] = {
 MAKE_STRICT = "nanny-agent withdraw own-scripts"
 #: The entry of ``own_scripts`` that stands for all guests; the other one is ``host``.
 GUESTS = "guests"
+#: Folders that a policy may add to what investigations read.
+MAX_FOLDERS = 64
+#: An absolute path without wildcards, ``..`` and hidden names, outside the folders of the system.
+FOLDER = re.compile(
+    r"(?=.{2,128}$)(?!/(?:proc|sys|dev|run|root|boot|etc/pve|var/run)(?:/|$)|/(?:etc|home|usr|var|var/lib)$)"
+    r"(?:/\w[\w@.+-]*)+",
+    re.ASCII,
+)
+FOLDER_FORM = 'the folder of an application, such as "/opt/app", without wildcards and ".."'
 
 
 def how_to_allow_feature(feature: PolicyFeature) -> str:
@@ -119,6 +129,8 @@ class PolicyReport:
     #: With ``own_scripts``: the SHA-256 of each script that came with the agent, by its name.
     shipped_scripts: Annotated[dict[Short, Short], MaxLen(64)] = field(default_factory=dict)
     commands: Words | None = None
+    #: Folders of applications whose files investigations may read too.
+    folders: Words = field(default_factory=list)
     signatures: Annotated[str, MaxLen(64)] = ""
     threshold: Annotated[int, Ge(1), Le(64)] = 1
     times: Words | None = None

@@ -7,7 +7,8 @@ API tokens of Proxmox VE and nanny-ops. Other secrets are not masked.
 import re
 from collections.abc import Iterable
 
-_BEHIND = rb"""(?:["']?\s{0,4}=\s{0,4}["']?|["']?\s{0,4}:\s{1,4}["']?|["']\s{0,4}:\s{0,4}["'])"""
+# What follows a keyword; the arrow and the comma are PHP's, as in define('DB_PASSWORD', 'x').
+_BEHIND = rb"""(?:["']?\s{0,4}=>?\s{0,4}["']?|'\s{0,4},\s{0,4}'|["']?\s{0,4}:\s{1,4}["']?|["']\s{0,4}:\s{0,4}["'])"""
 # Each alternative starts with a literal letter, so that the search skips all other positions.
 _NAMED = rb"(?:passwords?|passwd|passphrase|secrets?|tokens?(?<!pveapitoken)|api[_-]?keys?|access[_-]?keys?)"
 #: For each kind of secret: a substring that the text must contain, whether to match in lower case, and the pattern,

@@ -355,3 +355,9 @@ def test_the_permission_of_a_release_upgrade_covers_no_other_script(tmp_path: Pa
     assert "installed with the agent" in refused(authorizer, upgrade_job(SCRIPT))[1]
     unsigned = HookScript(stage="pre", script_id="s-1", script=SCRIPT, sha256=JOB.sha256)
     assert refused(authorizer, upgrade_job(release_script(), unsigned))[0] == "signature_missing"
+
+
+def test_only_the_policy_adds_folders(tmp_path: Path) -> None:
+    widened = replace(step("cat /srv/data/x"), folders=("/srv/data",))
+    assert make(tmp_path, "folders = ['/opt/app']\n").authorize_step(widened).folders == ("/opt/app",)
+    assert make(tmp_path, "# all patches").authorize_step(widened).folders == ()

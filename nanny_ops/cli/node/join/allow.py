@@ -68,10 +68,10 @@ def _end(failed: Sequence[str]) -> int:
 
 @dataclass(frozen=True)
 class Request:
-    """The features to allow or to withdraw; ``cluster`` is None outside Proxmox VE, or if it is not needed."""
+    """The features and folders to allow or withdraw; ``cluster`` is None outside Proxmox VE, or if not needed."""
 
     settings: Settings
-    features: Sequence[PolicyFeature]
+    features: Sequence[str]
     allow: bool
     cluster: Cluster | None
     everywhere: bool
@@ -148,11 +148,13 @@ class Request:
         allowed = [features.allowed_by(policy_file.load(file)) for file in self.files()]
         for name, meaning in POLICY_FEATURES.items():
             print(f"{name:<21}{'allowed' if all(one[name] for one in allowed) else 'not allowed':<13}{meaning}")
+        for folder in sorted(frozenset.intersection(*(policy_file.load(file).folders for file in self.files()))):
+            print(f"{folder:<20} {'allowed':<13}let investigations read its files")
         self._show_strictness()
 
     def show_result(self) -> None:
         """Say what the owner may not expect of the policy that is now in force. Raises SettingsError."""
-        if not OF_CHANGES.issuperset(self.features):
+        if any(name.startswith("own-scripts") for name in self.features):
             self._show_strictness()
         modes = [policy_file.load(file).modes for file in self.files()]
         only_reports = any(one is not None and "apply" not in one for one in modes)

@@ -26,7 +26,7 @@ DEFAULT: Allowance = "guests"
 #: The line of the strict form.
 STRICT = "own_scripts = []"
 #: What ``nanny-agent allow`` and ``withdraw`` add to a policy, which does not make it an edited one.
-_OF_FEATURES = re.compile(r'(?m)^(images|rehearsals|own_scripts) = [^#\n]*\n|, "release-upgrade"')
+_OF_FEATURES = re.compile(r'(?m)^(images|rehearsals|own_scripts|folders) = [^#\n]*\n|, "release-upgrade"')
 
 
 def policy_text(allowance: Allowance) -> str:
@@ -99,16 +99,14 @@ def _is_readable(file: Path) -> bool:
     return True
 
 
-def _lost_features(file: Path, text: str) -> list[PolicyFeature]:
+def _lost_features(file: Path, text: str) -> list[str]:
     if not (file.exists() and _is_readable(file)):
         return []
     before, after = features.allowed_by(policy_file.load(file)), features.allowed_by(policy_file.parse(text))
-    return [name for name in before if before[name] and not after[name]]
+    return [*(name for name in before if before[name] and not after[name]), *sorted(policy_file.load(file).folders)]
 
 
-def plan_features(
-    file: Path, names: Collection[PolicyFeature], *, allow: bool, asks_agent: bool = False
-) -> Iterator[Step]:
+def plan_features(file: Path, names: Collection[str], *, allow: bool, asks_agent: bool = False) -> Iterator[Step]:
     """Yield the step that allows or withdraws features in a policy, whose other lines stay.
 
     With ``asks_agent`` the installed agent must accept the result. Raises SettingsError.

@@ -3,6 +3,7 @@
 from collections.abc import Collection
 
 from nanny_ops.cli.node.join import policy_file, toml_edit
+from nanny_ops.errors import SettingsError
 from nanny_ops.machine.trust.policy import HOST, Policy
 from nanny_ops.protocol.agents.policy import GUESTS, PolicyFeature
 from nanny_ops.protocol.release_upgrade import OPERATION
@@ -19,8 +20,8 @@ def allowed_by(rules: Policy) -> dict[PolicyFeature, bool]:
     }
 
 
-def changed(text: str, features: Collection[PolicyFeature], *, allow: bool) -> str:
-    """Return the text of a policy that allows some features, or does not. Raises SettingsError if it is faulty."""
+def changed(text: str, features: Collection[str], *, allow: bool) -> str:
+    """Return the text of a policy that allows some features and folders, or does not. Raises SettingsError."""
     rules = policy_file.parse(text)
     missing = [name for name, is_allowed in allowed_by(rules).items() if name in features and is_allowed != allow]
     for key in ("images", "rehearsals"):
@@ -30,10 +31,24 @@ def changed(text: str, features: Collection[PolicyFeature], *, allow: bool) -> s
         text = _with_list(text, "operations", rules.operations, rules.operations ^ {OPERATION})
     if (places := _places(rules, features, allow=allow)) is not None:
         text = _with_list(text, "own_scripts", rules.own_scripts or frozenset(), places)
+    if (folders := _folders(rules, features, allow=allow)) != rules.folders:
+        text = toml_edit.with_value(text, "folders", sorted(folders))
     return text
 
 
-def _places(rules: Policy, features: Collection[PolicyFeature], *, allow: bool) -> frozenset[str] | None:
+def _folders(rules: Policy, features: Collection[str], *, allow: bool) -> frozenset[str]:
+    """Return the new value of ``folders``; withdrawing one also withdraws those in it. Raises SettingsError."""
+    named = sorted(name for name in features if name.startswith("/"))
+    if allow:
+        return rules.folders.union(named)
+    kept = frozenset(one for one in rules.folders if not any(f"{one}/".startswith(f"{name}/") for name in named))
+    for name in named:
+        if above := sorted(one for one in kept if name.startswith(f"{one}/")):
+            raise SettingsError(f"{name} is readable as a part of {above[0]}; withdraw that. Nothing was changed.")
+    return kept
+
+
+def _places(rules: Policy, features: Collection[str], *, allow: bool) -> frozenset[str] | None:
     """Return the new value of ``own_scripts``; None if the key is not to be written."""
     in_guests, on_host = "own-scripts" in features, "own-scripts-on-host" in features
     present = frozenset({GUESTS, HOST}) if rules.own_scripts is None else rules.own_scripts

@@ -4,7 +4,7 @@ import argparse
 import os
 
 from nanny_ops.protocol.agents.join import ALLOWANCES
-from nanny_ops.protocol.agents.policy import POLICY_FEATURES, PolicyFeature
+from nanny_ops.protocol.agents.policy import FOLDER, FOLDER_FORM, POLICY_FEATURES
 
 #: Seconds to wait for the first pending updates.
 WAIT = 180
@@ -17,7 +17,8 @@ def add_options(command: argparse.ArgumentParser, name: str) -> None:
     command.add_argument("--dry-run", action="store_true", help="Only show what would change.")
     if name in {"allow", "withdraw"}:
         meanings = "; ".join(f"{feature}: {meaning}" for feature, meaning in POLICY_FEATURES.items())
-        text = f"{meanings}. Own scripts give the control plane root there. Without any, what is allowed is listed."
+        text = f"{meanings}. Own scripts give the control plane root there. "
+        text += "A folder such as /opt/app: let investigations read its files. Without any, what is allowed is listed."
         command.add_argument("features", nargs="*", type=_feature, metavar="FEATURE", help=text)
         # From the node that does this for its cluster, and changes the rights that all share.
         command.add_argument("--policy-only", action="store_true", help=argparse.SUPPRESS)
@@ -39,9 +40,15 @@ def add_options(command: argparse.ArgumentParser, name: str) -> None:
     command.add_argument("--answer", choices=ALLOWANCES, help=argparse.SUPPRESS)
 
 
-def _feature(text: str) -> PolicyFeature:
+def _feature(text: str) -> str:
+    if text.startswith("/"):
+        if not FOLDER.fullmatch(folder := text.removesuffix("/")):
+            raise argparse.ArgumentTypeError(f"'{text}' cannot be allowed; name {FOLDER_FORM}")
+        return folder
     word = text.lower().replace("_", "-")
     for name in POLICY_FEATURES:
         if word in (name, name.removesuffix("s")):
             return name
-    raise argparse.ArgumentTypeError(f"'{text}' is no feature; choose from {', '.join(POLICY_FEATURES)}")
+    raise argparse.ArgumentTypeError(
+        f"'{text}' is no feature; choose from {', '.join(POLICY_FEATURES)}, or name a folder"
+    )

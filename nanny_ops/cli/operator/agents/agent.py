@@ -99,6 +99,7 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
         *([] if policy.get("ordered_rollbacks", True) else ["ordered rollbacks: not allowed"]),
         *(["image updates: allowed"] if policy.get("images") else []),
         *(["rehearsals: allowed"] if policy.get("rehearsals") else []),
+        *([f"readable folders: {', '.join(policy['folders'])}"] if policy.get("folders") else []),
         *([f"read only: {join_first(policy['read_only'], 20, hint)}"] if policy.get("read_only") else []),
         signed,
     ]

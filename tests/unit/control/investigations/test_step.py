@@ -1,15 +1,19 @@
 """Steps on their way to an agent, and results on their way back."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
-from nanny_ops.control.investigations.step import check_step, limit_results, read_results
+from nanny_ops.control.agents import policies
+from nanny_ops.control.investigations.step import check_step, limit_results, read_results, with_omissions
 from nanny_ops.errors import (
     ValidationFailed,
 )
+from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.diagnosis import CommandResult, DiagnosticCommand, DiagnosticStep, StepResults
-from tests.unit.control.investigations.site import Site
+from tests.fakes import model as fake
+from tests.unit.control.investigations.site import AGENT, Model, Site
 
 
 def step_of(*lines: str) -> DiagnosticStep:
@@ -53,3 +57,28 @@ def test_a_model_gets_from_an_older_agent_nothing_that_needs_a_check_on_the_targ
     for uses_shell, expected in ((True, safe), (False, lines)):
         checked = check_step(transcript, step_of(*lines), "model", site.now, uses_shell=uses_shell)
         assert [command.command for command in checked.permitted.commands] == expected
+
+
+def test_a_filtered_output_says_so_behind_a_pipe() -> None:
+    empty = CommandResult(id="c", command="", exit_code=1)
+    lines = ["sudo nginx -T 2>&1 | grep body_size", "systemctl cat a | grep Env", "systemctl show a -p User", "df"]
+    results = with_omissions(StepResults(command_results=[replace(empty, command=line) for line in lines]))
+    assert [result.output[:26] for result in results.command_results] == [
+        "[filtered: nginx omits eve",
+        "[filtered: systemctl omits",
+        "",
+        "",
+    ]
+
+
+async def test_a_model_learns_the_folders_of_the_policy_and_may_read_them(site: Site) -> None:
+    lines = ["cat /opt/app/docker-compose.yml", "cat /opt/other/docker-compose.yml", "nginx -T | grep body_size"]
+    commands = [{"id": f"c{number}", "command": line} for number, line in enumerate(lines)]
+    model = Model(fake.step(*commands), fake.resolution())
+    site.configure(model)
+    site.write(lambda tx: policies.ingest(tx, AGENT, PolicyReport(folders=["/opt/app"]), site.now))
+    await site.run()
+    assert '"readable_folders":["/opt/app"]' in model.prompts[0].messages[0].content
+    assert [command.command for command in site.received[-1].commands] == [lines[0], lines[2]]
+    for text in ("nanny-agent allow /opt/other", "[filtered: nginx omits"):
+        assert text in model.prompts[1].messages[-1].content

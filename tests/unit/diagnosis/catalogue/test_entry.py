@@ -4,9 +4,13 @@ import re
 import tomllib
 from dataclasses import fields
 
-from nanny_ops.diagnosis.catalogue import summary
+import pytest
+
+from nanny_ops.diagnosis.catalogue import parse, summary
 from nanny_ops.diagnosis.catalogue.entry import FOR_RULES, Entry, entries
 from nanny_ops.diagnosis.catalogue.value_types import TYPES
+from nanny_ops.errors import CommandRefused
+from nanny_ops.protocol.diagnosis import Scope
 from tests.support.tree import PACKAGE
 from tools import catalogue_table
 
@@ -24,3 +28,10 @@ def test_entries_have_known_keys_types_and_options() -> None:
 def test_the_prompt_and_the_manual_list_every_program() -> None:
     assert set(entries()) - set(re.findall(r"[\w-]+", summary())) == FOR_RULES
     assert catalogue_table.FILE.read_text() == catalogue_table.render(), "type ./run docs"
+
+
+def test_the_built_in_programs_are_explained_and_offered() -> None:
+    assert "compare-settings FILE FILE: The settings that" in summary()
+    assert "inspect-program INODE+: The package" in summary()
+    with pytest.raises(CommandRefused, match=r"compare-settings FILE FILE\. It shows: The settings"):
+        parse("diff /etc/a.conf /etc/a.conf.dpkg-old", Scope())

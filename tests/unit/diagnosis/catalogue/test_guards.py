@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.control.investigations.step import limit_results
-from nanny_ops.diagnosis.catalogue import parse
+from nanny_ops.diagnosis.catalogue import guards, parse
 from nanny_ops.machine.investigation.command_batch import Batch
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.diagnosis import CommandResult, StepResults
@@ -83,3 +83,19 @@ def test_listing_a_table_of_iptables_does_not_load_it(tmp_path: Path) -> None:
 
 def test_a_query_finds_the_client_of_mariadb_11(tmp_path: Path) -> None:
     assert "innodb_trx" in result("sql mysql transactions", tmp_path, mariadb='echo "$@"', systemctl="exit 3").output
+
+
+def test_only_a_page_that_has_failed_is_requested(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(guards, "_ACCESS_LOGS", f"{tmp_path}/*access*log {tmp_path}/none/*log")
+    requests = [
+        '"GET /cart.php HTTP/1.1" 502 157 "-" "-"',
+        '"GET /admin HTTP/1.1" 403 1 "-" "-"',
+        '"GET /export HTTP/1.1" 200 1 "-" "-"',
+        '"POST /order HTTP/1.1" 500 1 "-" "-"',
+        '"GET /x HTTP/1.1" 404 1 "-" "\\"GET /forged HTTP/1.1" 500 1"',
+    ]
+    (tmp_path / "access.log").write_text("".join(f"::1 - - [01/Jan/2026:00:00:00 +0000] {one}\n" for one in requests))
+    paths = ["/", "/health", "/cart.php", "/cartxphp", "/cart", "/admin", "/export", "/order", "/forged"]
+    said = {path: result(f"curl -H 'Host: shop' localhost{path}", tmp_path, curl="echo sent").output for path in paths}
+    assert [path for path in paths if said[path] == "sent\n"] == paths[:3]
+    assert "status of 5xx" in said["/admin"]

@@ -14,5 +14,5 @@ def test_a_secret_can_be_listed_but_not_read() -> None:
 
 
 def test_data_of_applications_is_not_read() -> None:
-    with pytest.raises(CommandRefused, match="logs, configuration files"):
+    with pytest.raises(CommandRefused, match="nanny-agent allow"):
         parse("cat /srv/shop/customers.csv", NODE)

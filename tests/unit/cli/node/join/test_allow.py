@@ -218,3 +218,14 @@ def test_rehearsals_get_and_lose_their_rights_with_the_whole_cluster(run: Run, f
     program(file.with_name("bin") / "nanny-agent", "exit 0")
     assert run("withdraw", "rehearsals", "--cluster", "--yes")[0] == 0
     assert (set(lab.access.custom), lab.access.grants, CLONE_POOL in lab.cluster.pools) == (*before, False)
+
+
+def test_a_folder_is_allowed_listed_and_withdrawn(run: Run, file: Path) -> None:
+    file.write_text("own_scripts = []\n")
+    assert run("allow", "/opt/App/", "/var/www/shop", "--yes")[0] == 0
+    assert file.read_text() == 'own_scripts = []\nfolders = ["/opt/App", "/var/www/shop"]\n'
+    assert "/opt/App             allowed" in run("allow")[1]
+    assert "a part of /opt/App; withdraw that" in run("withdraw", "/opt/App/data", "--yes")[1]
+    assert run("allow", "/opt/../etc", "--yes")[0] == 2
+    assert run("withdraw", "/var/www", "--yes")[0] == 0
+    assert policy.load(str(file)).folders == {"/opt/App"}
