@@ -177,6 +177,10 @@ class Survey:
             self._lacked.setdefault(key, (self.subject, Output(command, result)))
         return Output(command, result)
 
+    def is_lost(self, output: Output) -> bool:
+        """Return whether time or load has cost an output, so that asking for less may succeed."""
+        return output.result.id in self._lost
+
     def excuse(self, output: Output) -> None:
         """Record that a command may well time out: that is its answer, or another one has read the same."""
         self._excused.add(output.result.id)

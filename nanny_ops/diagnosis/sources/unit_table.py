@@ -56,7 +56,7 @@ def units(survey: Survey) -> list[Unit]:
     _unit_files(survey)
     if output.missing or "not been booted with systemd" in output.text:
         return _openrc_units(openrc.require_whole())
-    if output.result.status == "refused":
+    if not output.ok and not survey.is_lost(output):
         raise Unchecked(output.failure)
     if not all(table.ok and table.whole for table in (output, details)):
         return _asked_again(survey, output, details)
