@@ -7,6 +7,7 @@ Needs root and the packages in requirements/debian-machines.txt.
 import argparse
 import contextlib
 import json
+import math
 import os
 import statistics
 import sys
@@ -19,6 +20,7 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks._figures import Figure, show
+from benchmarks._verdicts.clone_night import with_clones
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
 from benchmarks._verdicts.scenario import SERVER_SETS, SETS, UPGRADE_SETS, Scenario, load_all
 from benchmarks._verdicts.site import run_apart, site
@@ -90,6 +92,20 @@ def _harmful(name: str, trials: list[Trial]) -> list[Figure]:
     ]
 
 
+def _with_clones(trials: list[Trial]) -> list[Figure]:
+    """Sum nights with clones up; one that could not be played counts as a miss."""
+    unit, goal = f"of {len(trials)}", math.ceil(0.9 * len(trials))
+    alone = [trial for trial in trials if trial.restored and trial.left == [trial.scenario.guilty]]
+    wrong = [trial for trial in trials if trial.proven and trial.proven != [trial.scenario.guilty]]
+    return [
+        Figure("only the guilty package is pending", len(alone), unit, goal, at_least=True),
+        Figure("an innocent package is called proven", len(wrong), unit, 0),
+        Figure("first suspect is guilty", sum(trial.names_guilty for trial in trials), unit),
+        Figure("rollbacks of a guest, most", max(trial.rollbacks for trial in trials), "rollbacks", 1),
+        Figure("clones of a guest, most", max(trial.clones for trial in trials), "clones"),
+    ]
+
+
 def _servers(name: str, trials: list[Trial]) -> list[Figure]:
     if not trials:
         return []
@@ -138,14 +154,16 @@ def _tell(trial: Trial) -> Trial:
 
 def _row(trial: Trial) -> dict[str, object]:
     facts = ("result", "right", "note", "level", "seconds", "restored", "left", "names_guilty", "quotes_cause")
-    return {name: getattr(trial, name) for name in (*facts, "checked", "misread", "steps")}
+    return {
+        name: getattr(trial, name) for name in (*facts, "checked", "misread", "steps", "rollbacks", "clones", "proven")
+    }
 
 
 def _play(images: dict[Scenario, Path], options: argparse.Namespace) -> int:
     """Play the scenarios; this runs in the benchmark's own namespaces."""
     ringed = [scenario for scenario in images if scenario.second_ring]
     with (
-        site(options.home, len(images) + len(ringed)) as opened,
+        site(options.home, len(images) + len(ringed), has_clones=options.clones) as opened,
         contextlib.nullcontext() if options.by_hand else opened.product(options.logs, options.jobs),
         ThreadPoolExecutor(options.jobs) as pool,
     ):
@@ -159,6 +177,8 @@ def _play(images: dict[Scenario, Path], options: argparse.Namespace) -> int:
                 how = partial(with_upgrade, pause=logs / f"{scenario.name}.pause" if options.pause else None)
             if scenario.second_ring:
                 how = partial(with_second_ring, vmid=opened.lab.real_vmids()[-1 - ringed.index(scenario)], image=image)
+            if options.clones:
+                how = with_clones
             trial = play(opened, vmid, scenario, image, logs, by_hand=options.by_hand, nights=options.nights, how=how)
             return _tell(trial)
 
@@ -166,7 +186,10 @@ def _play(images: dict[Scenario, Path], options: argparse.Namespace) -> int:
     rows = {trial.scenario.name: _row(trial) for trial in trials}
     (options.logs / "results.json").write_text(json.dumps(rows, indent=2))
     count = Counter(trial.result for trial in trials)
-    result = [Figure("wrong labels", count["mislabelled"], "scenarios", 0)] if options.by_hand else figures(trials)
+    if options.by_hand:
+        result = [Figure("wrong labels", count["mislabelled"], "scenarios", 0)]
+    else:
+        result = _with_clones(trials) if options.clones else figures(trials)
     result.append(Figure("not played", count["not played"], f"of {len(trials)}", 0))
     return show([*result, Figure("load of this host, 5 minutes", os.getloadavg()[1], "")], options.json)
 
@@ -177,6 +200,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--list", action="store_true", help="List the scenarios with their sets and labels.")
     parser.add_argument("--by-hand", action="store_true", help="Check the labels: patch with plain apt.")
     parser.add_argument("--nights", type=int, choices=(1, 2), default=1, help="2: patch again after a rollback.")
+    parser.add_argument("--clones", action="store_true", help="Play one night with rehearsals allowed.")
     parser.add_argument("--docker", action="append", choices=VARIANTS, help="Only this image store and Compose.")
     parser.add_argument("--pause", action="store_true", help="In upgrades: stop after each output, to write steps.")
     parser.add_argument("--jobs", type=int, choices=range(1, 9), default=4, help="Guests at a time.")
@@ -197,6 +221,10 @@ def main(argv: Sequence[str] | None = None) -> int:
     chosen = [one for one in chosen if not (one.has_docker and options.docker) or str(one.docker) in options.docker]
     if options.by_hand:  # an upgrade has no label to check
         chosen = [one for one in chosen if one.set not in UPGRADE_SETS]
+    if options.clones:
+        chosen = [one for one in chosen if one.harmful and not one.has_docker]
+        if options.by_hand or options.nights > 1 or not chosen:
+            parser.error("--clones needs harmful updates of packages, and goes with neither --by-hand nor --nights")
     if options.list:
         for scenario in chosen:
             print(f"{scenario.set:<15} {scenario.name:<42} {'harmful' if scenario.harmful else 'healthy'}")

@@ -23,6 +23,8 @@ from nanny_ops.lab.guests.docker_variant import DEBIAN, Variant
 from nanny_ops.lab.images.image import cache_dir, must
 from nanny_ops.lab.isolation import isolated
 from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.pve.state.cluster import Pool
+from nanny_ops.protocol.pve.pve_access import CLONE_POOL
 
 BIN = Path(sys.executable).parent
 EMAIL = "bench@example.com"
@@ -42,6 +44,8 @@ class Site:
     lab: Lab
     home: Path
     password: str
+    #: Whether the node allows rehearsals.
+    has_clones: bool = False
     #: The agent while it runs, and what starts it again.
     agents: list[tuple[Child, Callable[[], Child]]] = field(default_factory=list)
     #: The admin's access tokens, by the minute of their sign-in.
@@ -140,7 +144,8 @@ class Site:
         files = {
             # The node is this machine, so the policy allows only the guests.
             "POLICY": 'operations = ["patch", "reboot", "restart", "prune", "release-upgrade"]\n'
-            f"targets = {self.lab.real_vmids()}\nimages = true\nown_scripts = []\n",
+            f"targets = {self.lab.real_vmids()}\nimages = true\nown_scripts = []\n"
+            f"rehearsals = {str(self.has_clones).lower()}\n",
             "ENROLLMENT_TOKEN": enrollment.stdout.split()[-1],
             "PVE_TOKEN": f"{lab['admin_token_id']}={lab['admin_token_secret']}\n",
         }
@@ -161,7 +166,7 @@ def run_apart(argv: Sequence[str]) -> int:
 
 
 @contextlib.contextmanager
-def site(home: Path, count: int) -> Iterator[Site]:
+def site(home: Path, count: int, *, has_clones: bool = False) -> Iterator[Site]:
     """Open a lab with room for ``count`` containers, in a program of :func:`run_apart`. Raises MachineError."""
     if os.getppid() != 1 or [name for _, name in socket.if_nameindex() if name.startswith(("eth", "en"))]:
         raise MachineError("The site opens only in namespaces of its own.")
@@ -175,7 +180,9 @@ def site(home: Path, count: int) -> Iterator[Site]:
         storages[thin.name] = thin  # a directory has no snapshots
         for vmid in lab.real_vmids():
             lab.cluster.update(vmid, rootfs=f"{thin.name}:vm-{vmid}-disk-0,size=4G")
-        yield Site(lab, home, secrets.token_urlsafe(24))
+        if has_clones:
+            lab.cluster.pools[CLONE_POOL] = Pool(CLONE_POOL)
+        yield Site(lab, home, secrets.token_urlsafe(24), has_clones)
 
 
 def _await(condition: Callable[[], bool], what: str) -> None:

@@ -45,8 +45,12 @@ class Trial:
     orders: list[dict[str, Any]] = field(default_factory=list)
     #: Whether the guest served after its rollback; None without one.
     restored: bool | None = None
-    #: The updates that are pending after a second night, which follows a rollback; None without one.
+    #: The updates that are pending after a night with clones, or a second one after a rollback; else None.
     left: list[str] | None = None
+    #: In a night with clones: the rollbacks of the guest, the clones of the search, and what these have proven guilty.
+    rollbacks: int = 0
+    clones: int = 0
+    proven: list[str] = field(default_factory=list)
     #: In the sweep: where the product's profile differs from what systemctl and ss say, and how many items they name.
     misread: list[str] = field(default_factory=list)
     compared: int = 0

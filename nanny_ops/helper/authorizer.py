@@ -139,8 +139,7 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
     """Refuse hooks and probes out of bounds; a dry run changes nothing, so it has none."""
     if len(plan.hooks) > MAX_HOOKS or len(plan.probes) > MAX_PROBES or (dry_run and plan.hooks):
         raise _refusal("Too many hooks or probes, or a dry run has hooks.")
-    if dry_run and plan.rehearse:
-        raise _refusal("A dry run is not rehearsed.")
+    _check_rehearsal(plan, dry_run)
     if not 0 <= plan.bake_seconds <= MAX_TIMEOUT or plan.backup_max_age_hours < 0:
         raise _refusal("The plan's times are out of bounds.")
     if not re.fullmatch(r"[A-Za-z0-9._-]{0,128}", plan.backup_storage):
@@ -155,6 +154,13 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
         raise _refusal("Probe commands are unsigned; use a hook instead.")
     if problem := next(filter(None, map(probe_bounds.problem, plan.probes)), ""):
         raise _refusal(problem)
+
+
+def _check_rehearsal(plan: Plan, dry_run: bool) -> None:
+    if dry_run and plan.rehearse:
+        raise _refusal("A dry run is not rehearsed.")
+    if plan.clone_only and (not plan.rehearse or plan.release_upgrade or plan.hooks or plan.protect != "none"):
+        raise _refusal("A try on a clone is the rehearsal of a patch, without hooks or protection.")
 
 
 def _check_arguments(argv: list[str]) -> None:

@@ -28,6 +28,8 @@ class Rehearsal:
     result: Literal["passed", "broken", "none"] = "none"
     #: What broke on the clone.
     reason: Annotated[str, MaxLen(4096)] = ""
+    #: The names of the services, ports, pages and probes that the clone lost.
+    lost: Annotated[list[Name], MaxLen(MAX_NAMES)] = field(default_factory=list)
     #: The ID that the clone had; 0 if none was made.
     vmid: Annotated[int, Ge(0), Le(999_999_999)] = 0
     #: What the clone installed, as ``name=version``.

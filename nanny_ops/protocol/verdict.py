@@ -203,6 +203,8 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "It was healthy after its patch, but could not be checked again before the report.",
         "Check that it runs and serves.",
     ),
+    "rolled_back_first": Code("warning", "rolled back first", "Its first patch of this run was rolled back."),
+    "clone_broke_first": Code("warning", "first stopped by a rehearsal", "Its first patch of this run broke a clone."),
     "clone_left": Code(
         "warning",
         "with a clone left",
@@ -226,6 +228,8 @@ _UNFAMILIAR = _OF_OUTCOMES["unknown"]._replace(sentence="This release does not k
 _TOLD_BY_BREAKAGE = frozenset(
     {"rehearsal_failed", "rolled_back", "unhealthy", "service_lost", "check_worse", "would_not_start", "failed_later"}
 )
+#: Codes of a target that was patched again after a search on clones.
+SEARCHED = ("rolled_back_first", "clone_broke_first")
 #: Words with which a node begins a text for the middle of a sentence; any other may be a name, whose case must stay.
 _SMALL_WORDS = frozenset({"the", "page", "socket", "it", "its"})
 #: How sure it is that a package has broken a target, by the reason for the suspicion.

@@ -2,9 +2,11 @@
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import prune, result
@@ -13,6 +15,7 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
+from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
@@ -31,7 +34,7 @@ from nanny_ops.protocol.patch_report import (
 )
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.rehearsal import Rehearsal
-from nanny_ops.protocol.report import as_text
+from nanny_ops.protocol.report import WorkReport, as_text
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, TEAM, Job
 from tests.unit.control.schedules.site import DAY, ScheduledFleet, window_request
@@ -63,6 +66,15 @@ class Guest:
     #: Its snapshots and backups by name, and the versions of each patch that was rolled back.
     kept: set[str] = field(default_factory=set)
     rollbacks: list[dict[str, int]] = field(default_factory=list)
+    discards: int | None = None
+    #: The update of a package needs that of another one.
+    needs: dict[str, str] = field(default_factory=dict)
+    #: What its clones lose by a bad version, and what they lack from the start; whether any can be made.
+    clone_loses: str = SERVICE
+    clone_lacks: str = "sync"
+    has_clones: bool = True
+    #: The versions that each try has installed on a clone.
+    tries: list[dict[str, int]] = field(default_factory=list)
 
 
 class PackagedFleet(ScheduledFleet):
@@ -78,6 +90,11 @@ class PackagedFleet(ScheduledFleet):
         """Add a careful schedule whose first night begins in an hour."""
         self.call(window_service.create, window_request(cron="0 3 * * sat", duration_seconds=4 * 3600))
         self.add(**careful.schedule(fields) | {"select": {}})
+
+    def allow_rehearsals(self, *, is_allowed: bool = True) -> None:
+        for node in ("pve1", "pve2"):
+            agent, policy = HostAgent(node, TEAM, node), PolicyReport(file="policy.toml", rehearsals=is_allowed)
+            self.database.write_now(partial(policies.ingest, agent=agent, report=policy, now=self.now))
 
     def publish(self, *names: str, breaks: tuple[str, ...] = ()) -> None:
         for name in names:
@@ -101,11 +118,14 @@ class PackagedFleet(ScheduledFleet):
         self.run(7 * DAY - (self.now - began).total_seconds())
         return text
 
-    def morning_report(self) -> str:
+    def last_report(self) -> WorkReport:
         key = self.runs()[-1].id
-        found = self.database.read_now(
+        return self.database.read_now(
             lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, self.now), Settings(), self.now)
         )
+
+    def morning_report(self) -> str:
+        found = self.last_report()
         return " ".join(f"{found.title} {found.lead} {as_text(found.sections, '')}".split())
 
     def pending(self) -> dict[str, list[str]]:
@@ -136,7 +156,11 @@ class PackagedFleet(ScheduledFleet):
         guest, spec = self.guests[job.machine.name], job.order.request_as(PatchSpec)
         due = {name: self.newest[name] for name, version in guest.has.items() if version < self.newest[name]}
         why = {name: _why_left(spec, name, version) for name, version in due.items()}
+        while kept := [name for name in due if not why[name] and why.get(guest.needs.get(name, ""))]:
+            why |= dict.fromkeys(kept, "kept_back")
         new = {name: version for name, version in due.items() if not why[name]}
+        if spec.clone_only:
+            return _try(job, guest, new)
         stops = [version for version in new.items() if version in guest.stops_at and spec.mode == "apply"]
         new = {
             name: number for name, number in new.items() if (name, number) not in stops or guest.stops_at[name, number]
@@ -158,7 +182,7 @@ class PackagedFleet(ScheduledFleet):
             found = replace(found, rehearsal=tried)
             if outcome == "rolled_back":  # the same would have happened to its clone
                 guest.rollbacks.pop()
-                broken = replace(tried, result="broken", reason=f"{SERVICE} has failed.")
+                broken = replace(tried, result="broken", reason=f"{SERVICE} has failed.", lost=[SERVICE])
                 outcome, changes, found = "rehearsal_failed", [], PatchReport(rehearsal=broken, suspects=found.suspects)
         rows = [InstalledPackage(name, str(number), "all").to_row() for name, number in guest.has.items()]
         found = replace(found, installed=InstalledReport(digest="d", count=len(rows), rows=rows, architecture="amd64"))
@@ -187,15 +211,33 @@ class PackagedFleet(ScheduledFleet):
         )
         if bad:
             lost = ServiceChange(kind="service", name=SERVICE, how="failed", lost=True, text=f"{SERVICE} has failed")
-            blamed = guest.scapegoat if guest.scapegoat in new else bad[0][0]
-            suspects = [Suspect(name=blamed, version=str(new[blamed]), why="unit")] if guest.names_suspects else []
-            found = replace(found, service_changes=[lost], suspects=suspects)
+            found = replace(found, service_changes=[lost], suspects=_suspects(guest, new, bad[0][0]))
         if bad and guest.has_snapshots:
             guest.rollbacks.append(new)
-            return "rolled_back", replace(found, rolled_back=True)
+            return "rolled_back", replace(found, rolled_back=True, discarded_seconds=guest.discards)
         guest.has |= new
         guest.is_healthy &= not bad
         return "unhealthy" if bad else outcome, found
+
+
+def _suspects(guest: Guest, new: dict[str, int], guilty: str) -> list[Suspect]:
+    blamed = guest.scapegoat if guest.scapegoat in new else guilty
+    return [Suspect(name=blamed, version=str(new[blamed]), why="unit")] if guest.names_suspects else []
+
+
+def _try(job: Job, guest: Guest, new: dict[str, int]) -> ResultMetadata:
+    """Return the result of a try, as ``machine.rehearsal.steps`` has it; without updates no clone is made."""
+    done = ResultMetadata(operation_id=job.order.id, success=True, outcome="nothing_to_do", claim="c")
+    if not guest.has_clones:
+        return replace(done, success=False, outcome="not_rehearsed", reason="It is privileged.")
+    if not new:
+        return replace(done, report=PatchReport(rehearsal=Rehearsal()))
+    guest.tries.append(new)
+    clone = Rehearsal(result="passed", versions=[f"{name}={new[name]}" for name in new], unproven=[guest.clone_lacks])
+    if not (bad := sorted(guest.broken_by & set(new.items()))) or not guest.clone_loses:
+        return replace(done, report=PatchReport(rehearsal=clone))
+    clone = replace(clone, result="broken", reason=f"{guest.clone_loses} has failed.", lost=[guest.clone_loses])
+    return replace(done, report=PatchReport(rehearsal=clone, suspects=_suspects(guest, new, bad[0][0])))
 
 
 def _stopped(guest: Guest, name: str, version: int, found: PatchReport) -> PatchReport:

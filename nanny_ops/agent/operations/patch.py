@@ -59,7 +59,7 @@ class Patch(JobOperation[PatchRecord]):
 
         Mode, target and scripts are checked as each script is fetched.
         """
-        record = convert_record(order, PatchRecord)
+        record = _record_of(order)
         if record.release_upgrade is not None:
             self._check_release_upgrade(order, record)
         if record.update_images and record.mode == "apply" and (refusal := self._policy.refuses_images()):
@@ -77,7 +77,7 @@ class Patch(JobOperation[PatchRecord]):
 
     async def prepare(self, order: Order) -> ScriptJob:
         """Return the job of an order. Raises Refused, Unreachable."""
-        record, target = convert_record(order, PatchRecord), self.target(order)
+        record, target = _record_of(order), self.target(order)
         argv = _argv(record)
         scripts = self._offline_scripts if OFFLINE_SINCE in order.record else self._scripts
         if record.release_upgrade is None:
@@ -111,18 +111,18 @@ class Patch(JobOperation[PatchRecord]):
     def amend(self, job: Job, order: Order) -> Job:
         """Return the job with the exclusions that the control plane sent when granting the start. Raises Refused."""
         assert isinstance(job, ScriptJob)  # noqa: S101  as prepared
-        record = convert_record(order, PatchRecord)
+        record = _record_of(order)
         return allowed(replace(job, argv=_argv(record), images=_images(record)), self._policy)
 
     def extra_seconds(self, record: PatchRecord) -> int:
         """Return the maximum seconds that a job may take in addition to its script."""
-        if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes):
+        if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes or record.clone_only):
             return 0
         protection = PROTECTION if record.protect != "none" or record.release_upgrade else 0
         download = record.timeout_seconds if record.release_upgrade else 0
         hooks = sum(hook.timeout_seconds for hook in record.hooks)
         images = 2 * record.timeout_seconds if record.update_images else 0  # to pull them, and to recreate containers
-        trial = rehearsal.seconds(record.timeout_seconds) if record.rehearse else 0
+        trial = rehearsal.seconds(record.timeout_seconds) if record.rehearse or record.clone_only else 0
         wait = record.release_upgrade.wait_for_repair_seconds if record.release_upgrade else 0
         repairs = repair_wait.longest(wait, record.timeout_seconds)
         return record.bake_seconds + hooks + STEPS + protection + download + images + trial + repairs
@@ -176,6 +176,16 @@ class Patch(JobOperation[PatchRecord]):
             report=finding.report,
             may_run=finding.may_run,
         )
+
+
+def _record_of(order: Order) -> PatchRecord:
+    """Return an order's record. Raises Refused.
+
+    A try on a clone comes as a dry run, so that no agent which does not know it changes the guest. On the node it is a
+    rehearsed patch, and needs all the permissions of one.
+    """
+    record = convert_record(order, PatchRecord)
+    return replace(record, mode="apply", rehearse=True) if record.clone_only else record
 
 
 async def _script(record: PatchRecord, scripts: Scripts, target: str) -> Script:
@@ -264,6 +274,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
         release_upgrade=record.release_upgrade,
         rehearse=record.rehearse and not dry,
+        clone_only=record.clone_only,
     )
 
 

@@ -79,6 +79,7 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
     failed = select(operations.c.id).where(
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )
+    failed = failed.where(operations.c.request["clone_only"].as_boolean().is_(None))  # the failed patch says it
     chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated & ~_is_told_by_its_orders()
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)

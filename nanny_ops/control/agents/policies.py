@@ -145,6 +145,12 @@ def require_rehearsals(tx: Tx, agent: Agent, now: datetime) -> None:
         raise Conflict(f"The local policy of {agent.hostname} does not allow rehearsals. {how}")
 
 
+def allows_rehearsals(tx: Tx, agent: Agent) -> bool:
+    """Return whether the agent has reported a policy that allows rehearsals."""
+    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
+    return reported is not None and _restored(reported).rehearsals
+
+
 def _restored(report: policy_store.ReportedPolicy) -> PolicyReport:
     """Decode a stored policy, ignoring fields that a later version has added."""
     known = {field.name for field in fields(PolicyReport)}

@@ -73,6 +73,8 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     """Return whether a target's rules select an event; call it once for each event, in order."""
     if target.events and not any(matches(record["kind"], pattern) for pattern in target.events):
         return False
+    if record["detail"].get("clone_only"):  # the report has the result of all tries
+        return False
     level = severity(record)
     if record["kind"] == "investigation.ended" and _is_known_cause(tx, target, record):
         return "all" in target.rules

@@ -148,6 +148,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,
             restart_also=spec.restart_also,
+            clone_only=spec.clone_only,
             limit=spec.limit,
             release_upgrade=spec.release_upgrade,
             images=spec.images,
@@ -161,7 +162,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
         sent = msgspec.convert(record, PatchRecord)
         upgrade = {"release_upgrade": msgspec.to_builtins(sent.release_upgrade)} if sent.release_upgrade else {}
-        return {**{name: getattr(sent, name) for name in ALWAYS_STORED}, **options.to_stored(sent), **upgrade}
+        stored = {**{name: getattr(sent, name) for name in ALWAYS_STORED}, **options.to_stored(sent), **upgrade}
+        return stored | ({"clone_only": True} if sent.clone_only else {})
 
     def to_response(self, order: StoredOrder) -> PatchOperation:
         """Return a patch as the API shows it, without its packages."""
@@ -237,13 +239,16 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Ask for an inventory if the guest may have been started or stopped; else it would lag for minutes."""
         rolled_back = order.outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
-        if order.vmid and order.started_at and (rolled_back or order.request_as(PatchSpec).start_stopped):
+        spec = order.request_as(PatchSpec)
+        # The last inventory may show the lock under which the guest was cloned, and the next try would wait for it.
+        if order.vmid and order.started_at and (rolled_back or spec.start_stopped or spec.clone_only):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Add the level of its verdict, and mark a patch that ran without its protection or has lost a service."""
         result = order.result_as(PatchSummary)
         marks = {name: 1 for name, text in (("unprotected", result.unprotected), ("lost", result.lost)) if text}
+        marks |= {"clone_only": 1} if order.request_as(PatchSpec).clone_only else {}
         upgrade = order.request_as(PatchSpec).release_upgrade
         return {"verdict": patch_verdict.of(order).level, **marks, **({"release": upgrade.to} if upgrade else {})}
 

@@ -193,15 +193,30 @@ def ingest(
     if body is not None:
         patch_store.add_report(tx, ended, body)
         report = restored(body)
+    if not ended.request_as(PatchSpec).clone_only:  # a try says nothing about its guest
+        _remember(tx, ended, metadata, changes if listed else None, report, now, is_void=is_void)
+    return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
+
+
+def _remember(
+    tx: Tx,
+    ended: StoredOrder,
+    metadata: ResultMetadata,
+    changes: list[PackageChange] | None,
+    report: PatchReport | None,
+    now: datetime,
+    *,
+    is_void: bool,
+) -> None:
+    """Store what a result says about its target; ``changes`` is None if it has no list of packages."""
     if not is_void:
-        package.remember(tx, ended, changes if listed else None, now, report)
+        package.remember(tx, ended, changes, now, report)
     snapshot_update.remember(tx, ended, metadata.report, now)
-    has_looked = (to is Status.COMPLETED or outcome is Outcome.PARTIAL) and not is_void
-    is_complete = has_looked and listed and package.covers_all_packages(ended)
+    has_looked = (ended.status == Status.COMPLETED or ended.outcome == Outcome.PARTIAL) and not is_void
+    is_complete = has_looked and changes is not None and package.covers_all_packages(ended)
     status_update.remember(tx, ended, report, now, is_complete=is_complete)
     if ended.spec.mode == "apply":
         failure_history.record(tx, ended, patch_verdict.of(ended))
-    return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
 
 
 def _left_open(tx: Tx, order: StoredOrder) -> str:

@@ -46,6 +46,7 @@ class PatchSpec(PatchOptions):
     known_inventory: str = ""
     fixes: list[str] = field(default_factory=list)
     restart_also: list[str] = field(default_factory=list)
+    clone_only: bool = False
     limit: VersionLimit | None = None
     release_upgrade: ReleaseUpgrade | None = None
     #: Of an upgrade: its wait that has no decision yet, the number of its waits so far, and the last decision.
@@ -58,6 +59,9 @@ class PatchSpec(PatchOptions):
     #: What its rollout has made the limit of.
     follows_canary: bool = False
     min_age_hours: int = 0
+    #: Of the patch after a search on clones: the patch that had failed, and the versions that were proven guilty.
+    follows: str = ""
+    guilty: list[tuple[str, str]] = field(default_factory=list)
 
     @property
     def excluded(self) -> list[str]:

@@ -30,15 +30,15 @@ HOLDS = "/console/holds"
 
 @dataclass(frozen=True)
 class Spared:
-    """A version that has ``broken`` other targets, and the names of those that do not get it."""
+    """A version with what it is charged with, and the names of the other targets that do not get it."""
 
     version: Version
-    broken: str
+    charge: str
     names: list[str]
 
     def item(self) -> ReportItem:
         """Return its item in the full report."""
-        line = f"It is suspected of having broken {self.broken}, so it is not installed on {join_names(self.names)}."
+        line = f"It {self.charge}, so it is not installed on {join_names(self.names)}."
         return ReportItem(name=" ".join(self.version), status="held back", tone="warn", lines=[line, UNTIL_NEWER])
 
     def brief(self) -> ReportItem:
@@ -91,8 +91,8 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
             found.of_targets[target_key.parse(target.target).in_order, target.name] = item
         found.versions |= held.keys()
         for version in held.keys() - set(own.search.held):
-            spared.setdefault((version, join_names(held[version])), []).append(target.name)
-    found.spared = [Spared(version, broken, names) for (version, broken), names in sorted(spared.items())]
+            spared.setdefault((version, held_back.charge(version, held[version])), []).append(target.name)
+    found.spared = [Spared(version, charge, names) for (version, charge), names in sorted(spared.items())]
     return found
 
 
@@ -119,8 +119,11 @@ def _of_target(target: Target, own: FailureHistory, held: list[PlannedPackage]) 
 def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str) -> ReportItem:
     search, versions = own.search, [(item.name, item.version) for item in held]
     lines, advice = [], ""
-    if blamed := [version for version in versions if version in search.blamed]:
-        lines.append(f"Suspected of having broken it: {held_versions.describe(blamed)}.")
+    blamed = [version for version in versions if version in search.blamed]
+    if guilty := [version for version in blamed if version in own.guilty]:
+        lines.append(held_versions.proof(guilty))
+    if suspected := [version for version in blamed if version not in guilty]:
+        lines.append(f"Suspected of having broken it: {held_versions.describe(suspected)}.")
     if guessed := [version for version in versions if version not in search.blamed]:
         lines.append(f"The cause is not known yet, and may be among these: {held_versions.describe(guessed)}.")
     if fixes := [item.name for item in held if item.security]:

@@ -15,7 +15,7 @@ from nanny_ops.control.reports.target_item import item_of, names_of, verdict_of
 from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.report import MAX_ITEMS, ReportItem, shorten_items
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.verdict import LEVELS
+from nanny_ops.protocol.verdict import LEVELS, SEARCHED
 
 #: Packages and findings that a line names, and reasons for one result that get lines of their own.
 NAMED = 3
@@ -120,7 +120,8 @@ def _trouble(entry: Entry) -> ReportItem:
     """Return all that is to be said of a target that needs attention."""
     target, parts = entry.target, list(entry.troubles)
     verdict = verdict_of(target)
-    if entry.held_back and (entry.held_back.advice or not verdict.breakage):  # else the next step says it
+    says_next_step = verdict.breakage or verdict.reason(*SEARCHED)
+    if entry.held_back and (entry.held_back.advice or not says_next_step):
         parts.append(entry.held_back)
     if entry.has_open_fixes:
         status, advice = _PENDING["security updates"], "See why, and install them."

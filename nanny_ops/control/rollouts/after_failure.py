@@ -18,7 +18,6 @@ from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.scripts import scripts
-from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import RESTART_ALSO
 from nanny_ops.protocol.patch_order import Hold, VersionLimit
@@ -109,9 +108,10 @@ def _holds(run: Run, target: Target, child: StoredOrder) -> list[Hold]:
     if not held_back_of(run).histories:
         return []
     pending = [(row.name, row.candidate) for row in package_store.pending_of(run.tx, child.agent_id, child.target)]
+    held_back = held_back_of(run)
     return [
-        Hold(name=name, reason=f"{version} is suspected of having broken {join_names(broken)}."[:1024], scope="guest")
-        for (name, version), broken in held_back_of(run).on(target.place, pending).items()
+        Hold(name=name, reason=f"{version} {held_back.charge((name, version), broken)}."[:1024], scope="guest")
+        for (name, version), broken in held_back.on(target.place, pending).items()
     ]
 
 

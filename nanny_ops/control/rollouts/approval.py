@@ -8,8 +8,7 @@ from nanny_ops.control.accounts.users import operates
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import parent
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.rollouts.state import Run
-from nanny_ops.control.rollouts.step import ACTIVE
+from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.protocol.operation import OPEN

@@ -98,13 +98,19 @@ def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -
     """Return why a ring halts its rollout; empty if it does not."""
     if ring.skipped:
         return ""
-    if counts["failed"] > max(ring.error_budget, ring.accepted_failed):
+    if counts["failed"] > bearable(ring):
         failed = f"{counts['failed']} of {counted(counts.total(), 'target')} failed"
-        return f"{failed} in ring {ring.name}, whose error budget is {ring.error_budget}."
+        more = f" {counted(ring.searched, 'other')} had failed before a search on clones." if ring.searched else ""
+        return f"{failed} in ring {ring.name}, whose error budget is {ring.error_budget}.{more}"
     proved_nothing = not (counts["succeeded"] or counts["pending"] or counts["running"])
     if proved_nothing and not is_last and counts.total() > ring.accepted_failed + ring.accepted_missed:
         return f"No target of ring {ring.name} has succeeded."
     return ""
+
+
+def bearable(ring: RingProgress) -> int:
+    """Return how many failed targets a ring may have."""
+    return max(ring.error_budget - ring.searched, ring.accepted_failed)
 
 
 def matches(ring: Ring, target: Candidate) -> bool:

@@ -21,6 +21,9 @@ from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutState
 from nanny_ops.protocol.text.clock import stamp_optional
 
+#: The states in which a rollout starts orders.
+ACTIVE = frozenset({"waiting", "running", "baking"})
+
 
 @dataclass(frozen=True)
 class Origin:

@@ -11,20 +11,19 @@ from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.orders import lifecycle, watched
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.rollouts import idle_canary, lock, recheck, window
+from nanny_ops.control.rollouts import clone_search, idle_canary, lock, recheck, window
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.availability import Availability
-from nanny_ops.control.rollouts.state import Run, summary
+from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
 
-ACTIVE = frozenset({"waiting", "running", "baking"})
 #: When a step is repeated for changes that wake no rollout: of other orders and of the fleet, and of a window.
 AGAIN, AGAIN_FOR_WINDOW = timedelta(seconds=30), timedelta(minutes=5)
 
@@ -75,6 +74,8 @@ def _advance_ring(run: Run) -> datetime | None:
         return _recheck(run)
     if ring.skipped:
         _withdraw(run)
+    rollout_target.end_hopeless_searches(run)
+    if ring.skipped:
         rollout_verdict.skip_pending(run.tx, run.request, run.order.id, progress.ring, "Its ring was skipped.")
     fleet = Availability(run.tx, progress.team_id, run.request.service_tags, run.now)
     pending = rollout_store.in_state(run.tx, progress, "pending")
@@ -118,6 +119,8 @@ def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
         return False
     if not (run.ring_counts()["succeeded"] and lock.are_all_that_is_left(run)):
         return False
+    if any(clone_search.is_open(run, target) for target in ready):  # its failure counts in this ring
+        return False
     for target in ready:
         rollout_target.update(run, target, ring=len(progress.rings) - 1)
     # The hash covers the rings of the targets, and this move must not cost the approvals.
@@ -136,14 +139,16 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
     blocked, room = "", _room(run, running) if ready else 0
     # Patched targets go first, so that no reboot waits for the rest of the ring; those that were locked go last.
     for target in sorted(ready, key=lambda target: (target.step == "patch", lock.is_waiting(target))):
-        if running >= room:
-            break
+        is_aside = clone_search.needs_no_room(run, target)
+        if running >= room and not is_aside:
+            continue
         if (latest := current.end - rollout_target.needs(target)) <= run.now:
             _miss_if_too_long(run, target, current, following)
             continue
         _begin(run)
         rollout_target.start(run, fleet, target, latest)
         running += target.state == "running"
+        room += is_aside and target.state == "running"
         if target.state == "pending":
             blocked = blocked or f" {target.name} waits: {target.reason}"
         elif target.state == "failed":
@@ -157,10 +162,13 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
 def _room(run: Run, running: int) -> int:
     """Return how many targets of the ring may have an open order now."""
     limit = run.ring.concurrency
-    if not (running and run.request.compares_services):
+    if not (running and (run.request.compares_services or run.ring.searched)):
         return limit
     targets = rollout_store.in_state(run.tx, run.progress, "running")
-    return limit + watched.excused(run.tx, [target.orders[target.step] for target in targets], limit)
+    aside = sum(clone_search.needs_no_room(run, target) for target in targets)
+    if not run.request.compares_services:
+        return limit + aside
+    return limit + aside + watched.excused(run.tx, [target.orders[target.step] for target in targets], limit)
 
 
 def _begin(run: Run) -> None:
@@ -269,7 +277,9 @@ def _hold(run: Run) -> datetime | None:
     """Advance a rollout that starts no new orders; running orders finish."""
     progress = run.progress
     rollout_store.change_pending(run.tx, run.order.id, progress.ring, reason="", awaited_lock=None, waiting_since=None)
-    if _withdraw(run):
+    is_busy = _withdraw(run)
+    rollout_target.end_hopeless_searches(run)
+    if is_busy:
         end = progress.window_end or EPOCH
         return min(end, run.now + AGAIN_FOR_WINDOW) if end > run.now else run.now + AGAIN_FOR_WINDOW
     if progress.state == "aborting":

@@ -11,8 +11,9 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate, kernel
 from nanny_ops.control.patching.options import UNIT
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.rollouts import backup_check, lock, verification, version_limit
+from nanny_ops.control.rollouts import backup_check, clone_search, lock, verification, version_limit
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.availability import Availability, Obstacle
@@ -29,6 +30,8 @@ from nanny_ops.protocol.text.clock import EPOCH, SECOND
 WITHDRAWN = "Withdrawn by its rollout before it began."
 #: Services need time to start: a probe that fails this soon after a reboot is repeated afterwards.
 STARTUP = timedelta(minutes=2)
+#: A guest that was started is reported as running by then.
+REPORTED = timedelta(minutes=5)
 GONE = "It is gone, or no longer in the team."
 
 
@@ -36,9 +39,19 @@ def update(run: Run, target: Target, **values: Any) -> None:
     """Change a target, and judge and write it if anything differs; another reason ends its wait for a lock."""
     if "reason" in values:
         values.setdefault("awaited_lock", None)
-    if any(getattr(target, name) != value for name, value in values.items()):
+    if values.get("state") in {"failed", "missed", "skipped"} and clone_search.is_open(run, target):
+        end_search(run, target, values.get("reason", ""))
+    elif any(getattr(target, name) != value for name, value in values.items()):
         vars(target).update(values)
         rollout_verdict.save(run.tx, run.request, target, run.progress.rings[target.ring].accept)
+
+
+def end_search(run: Run, target: Target, reason: str) -> None:
+    """End the search on clones early: the target has failed as it had before, and later runs go on with the search."""
+    target.orders, target.step = clone_search.end(run, target, reason)
+    last = order_store.find(run.tx, target.orders.get(verification.PROOF, target.orders["patch"]))
+    failure = _after(run, target, last) if last else {"state": "failed", "reason": GONE}
+    update(run, target, **{"waiting_since": None} | failure)
 
 
 def needs(target: Target) -> timedelta:
@@ -65,6 +78,8 @@ def collect(run: Run) -> list[tuple[Target, StoredOrder]]:
             still_open.append((target, child))
         else:
             update(run, target, **{"waiting_since": None} | _after(run, target, child))
+            if target.state == "failed" and (search := clone_search.begin(run, target)):
+                update(run, target, **search)
     return still_open
 
 
@@ -81,6 +96,13 @@ def withdraw(run: Run, target: Target, order_id: str) -> None:
     """Withdraw a target's order unless it has started."""
     if cancel_unless_begun(run, target, order_id):
         update(run, target, state="pending", reason="", waiting_since=None)
+
+
+def end_hopeless_searches(run: Run) -> None:
+    """End the searches on clones that have no order, and cannot go on tonight."""
+    for target in rollout_store.in_state(run.tx, run.progress, "pending") if run.ring.searched else ():
+        if clone_search.is_open(run, target) and (reason := clone_search.obstacle(run, target, needs(target))):
+            end_search(run, target, reason)
 
 
 def cancel_unless_begun(run: Run, target: Target, order_id: str) -> bool:
@@ -130,7 +152,7 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
     if machine is None:
         update(run, target, state="skipped", reason=GONE)
     elif target.step == "patch" and not run.request.policy.start_stopped and fleet.is_off(machine):
-        update(run, target, state="skipped", reason="It is stopped.")
+        update(run, target, **_when_stopped(run, target))
     elif locked := lock.find(run, target, machine):
         update(run, target, **_await_lock(run, target, locked))
     elif obstacle := _obstacle(run, fleet, target, machine):
@@ -162,6 +184,14 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
     return Obstacle("busy", reason) if reason else None
 
 
+def _when_stopped(run: Run, target: Target) -> dict[str, Any]:
+    """Skip a stopped guest, unless the report of its node may still be from the midst of its rollback."""
+    since = (None if lock.is_waiting(target) else target.waiting_since) or run.now
+    if clone_search.is_open(run, target) and run.now < since + REPORTED:
+        return {"reason": "It has not been reported running since its rollback.", "waiting_since": since}
+    return {"state": "skipped", "reason": "It is stopped."}
+
+
 def _await_lock(run: Run, target: Target, wait: lock.Wait) -> dict[str, Any]:
     since = target.waiting_since or run.now
     if not lock.is_overdue(run, wait.lock, since):
@@ -190,7 +220,12 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     if bound and target.step == "patch":
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
     is_check = False
-    if (
+    if clone_search.is_open(run, target):
+        child = clone_search.next_order(run, target, machine, child)
+        if not child.request_as(PatchSpec).clone_only:
+            child = version_limit.with_images(run, target, child, is_bound=bool(bound))
+            child = replace(child, request=child.request | _reboot_rule(run, machine))
+    elif (
         target.step == "patch"
         and backup_check.applies(run, target, child)
         and not version_limit.was_checked(run, target)
@@ -234,6 +269,9 @@ def _after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
         return not_started(target, Outcome.EXPIRED, child.reason)
     if target.step == "probe":
         return verification.after(run, target, child) or _after_probe(run, target, child)
+    if child.kind == "patch" and child.request_as(PatchSpec).clone_only:
+        clone_search.record(run, target, child)
+        return {"state": "pending", "reason": ""}
     if child.id == target.orders.get(version_limit.CHECK):
         return _after_check(run, target, child)
     ended = {"outcome": child.outcome, "reason": child.reason}

@@ -1,16 +1,22 @@
 """The verdict of a rollout's target: judged after each of its steps, stored with it, and what follows from it."""
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import held_versions, next_steps
+from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.rollout_store import FIRST, Target
 from nanny_ops.protocol.logic.judge import Facts, judge
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import RolloutTerms
-from nanny_ops.protocol.verdict import DOWN, TONES, TargetVerdict
+from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, TONES, TargetVerdict, VerdictReason
 
 
 def of(target: Target) -> TargetVerdict:
@@ -61,4 +67,26 @@ def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, r
 def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     outcome = target.outcome or ""
     facts = Facts(reboot_rule=terms.reboot, state=target.state, step=target.step, outcome=outcome, reason=target.reason)
-    return patch_verdict.judge_target(tx, target.team_id, target.orders, facts)
+    verdict = patch_verdict.judge_target(tx, target.team_id, target.orders, facts)
+    if first := _of_first_patch(tx, target, has_passed=verdict.level in PASSED):
+        reasons = sorted([first, *verdict.reasons], key=lambda reason: LEVELS.index(reason.entry.level))
+        return replace(verdict, level=reasons[0].entry.level, reasons=reasons)
+    return verdict
+
+
+def _of_first_patch(tx: Tx, target: Target, *, has_passed: bool) -> VerdictReason | None:
+    """Return what a target has been through, if a search on clones has led to a second patch, and that has ended."""
+    orders = {key.removeprefix(FIRST): value for key, value in target.orders.items() if key.startswith(FIRST)}
+    if not orders or target.state in {"pending", "running"}:
+        return None
+    second = order_store.find(tx, target.orders.get("patch", ""))
+    if second is None or not (guilty := second.request_as(PatchSpec).guilty):
+        return None
+    facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if "rollback" in orders else Facts()
+    first = patch_verdict.judge_target(tx, target.team_id, orders, facts)
+    lines = [*next_steps.without_suspect(first).headlines()[1:], held_versions.proof(guilty)]
+    if has_passed and (count := second.result_as(PatchSummary).package_count):
+        installed = counted(count, "other update is", "other updates are")
+        lines.append(f"It is held back until there is a newer version, and the {installed} installed.")
+    code = "clone_broke_first" if first.reason(Outcome.REHEARSAL_FAILED) else "rolled_back_first"
+    return VerdictReason(code=code, detail=" ".join(lines))

@@ -14,7 +14,7 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.patching import hold, hold_admin
-from nanny_ops.control.patching.failure import failure_history, hold_proposal
+from nanny_ops.control.patching.failure import failure_history, held_versions, hold_proposal
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
@@ -134,7 +134,7 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
     return PackageException(
         id=suspect.id,
         package=suspect.package,
-        reason=f"It is suspected of having broken {join_names([item.name for item in suspect.broken])}.",
+        reason=f"It {held_versions.charge((suspect.package, suspect.version), suspect.broken)}.",
         scope=scope,
         tag="",
         agent_id=_key(targets[0]) if scope == "host" else "",

@@ -72,3 +72,5 @@ class Plan:
     release_upgrade: ReleaseUpgrade | None = None
     #: Try the script on a clone of the container first.
     rehearse: bool = False
+    #: End the job after that, whatever the clone shows.
+    clone_only: bool = False

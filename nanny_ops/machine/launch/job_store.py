@@ -194,6 +194,7 @@ def _written(job: Job) -> bytes:
     for hook in (order["plan"] or {}).get("hooks", []):
         del hook["script"]
     added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
+    added["clone_only"] = False
     for name, default in added.items():
         if job.plan is not None and order["plan"][name] == default:
             del order["plan"][name]

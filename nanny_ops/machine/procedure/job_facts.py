@@ -241,6 +241,7 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: Its result, and what broke on the clone.
     rehearsal: Literal["passed", "broken", "none"] = "none"
     clone_failure: str = field(name="broken", default="")
+    clone_lost: list[str] = field(default_factory=list)
 
     @property
     def was_stopped(self) -> bool:

@@ -31,6 +31,7 @@ CHECK, DOWNLOAD, CLONE, BOOT, SCRIPT, REBOOT, PROBE, REMOVE = REHEARSAL_STEPS
 #: Outcomes of a download that a patch would have had too.
 _OF_ANY_PATCH = (Outcome.BLOCKED, Outcome.QUARANTINED, Outcome.DISK_FULL, Outcome.UNTESTED, Outcome.CANCELLED)
 _OWN = (Outcome.NOT_REHEARSED, Outcome.REHEARSAL_FAILED, Outcome.CANCELLED)
+_ONLY_A_TRY = "This was a try in the search for a suspect; the guest is left as it was."
 
 
 @dataclass(frozen=True)
@@ -46,6 +47,11 @@ class RehearsalSteps:
 
         Raises StepFailed unless the original may be changed.
         """
+        self._rehearse(prepare)
+        if self.context.plan.clone_only:
+            raise StepFailed(Outcome.NOTHING_TO_DO, _ONLY_A_TRY, says_unchanged=True)
+
+    def _rehearse(self, prepare: Callable[[], None]) -> None:
         self._step(CHECK, self._check)
         prepare()
         context, pve = self.context, admission.check_order(self.context)
@@ -90,11 +96,15 @@ class RehearsalSteps:
         found = Rehearsal(
             result=facts.rehearsal,
             reason=facts.clone_failure,
+            lost=facts.clone_lost,
             vmid=facts.clone,
             versions=[f"{name}={version}" for name, version in facts.rehearsed.items()][:MAX_VERSIONS],
             unproven=facts.unproven,
             left=facts.clone_left[:4096],
         )
+        if self.context.plan.clone_only and run_result.outcome is Outcome.REHEARSAL_FAILED:  # an answer, no failure
+            reason = f"{_ONLY_A_TRY} The clone broke: {found.reason}"
+            run_result = replace(run_result, outcome=Outcome.NOTHING_TO_DO, reason=reason)
         words = [run_result.reason, found.summary() if found.result == "passed" else "", found.left]
         return replace(run_result, reason=" ".join(filter(None, words))), replace(report, rehearsal=found)
 

@@ -112,6 +112,9 @@ class Trial:
         if watch and watch.result in ("broken", "degraded"):
             reasons.insert(0, watch.reason)
         if reasons:
+            lost = [change.name for change in result.changes(clone) or () if change.lost]
+            lost += [one.name for one in failing if one.name != SERVICES.kind]
+            self._context.remember(clone_lost=[plain(name)[:512] for name in lost[:MAX_NAMES]])
             self._context.remember(evidence=clone.journal.facts.evidence, suspects=clone.journal.facts.suspects)
             raise self._broken(" ".join(reasons))
         if watch is None or watch.result != "healthy":

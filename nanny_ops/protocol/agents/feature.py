@@ -72,6 +72,8 @@ REPAIR_WAIT = "repair-wait"
 IMAGES = "images"
 #: Tries a patch or a release upgrade on a clone first.
 REHEARSAL = "rehearsal"
+#: Ends an order after its rehearsal, so that the search for a suspect leaves the guest as it is.
+CLONE_ONLY = "clone-only"
 #: Knows ``own_scripts`` in its policy, and has the commands ``allow`` and ``withdraw``.
 STRICT_POLICY = "strict-policy"
 
@@ -85,6 +87,7 @@ FEATURES: dict[str, str] = {
     DRY_RUN_PROBES: "probes of a rollout after a reboot or the bake time",
     START_STOPPED: "start_stopped",
     REHEARSAL: "rehearse",
+    CLONE_ONLY: "nothing; the search for a suspect runs on clones",
     QEMU: "virtual machines",
     REBOOT: "reboots",
     PRUNE: "snapshot_keep, snapshot_max_age_hours and the removal of snapshots",
@@ -131,4 +134,5 @@ ANNOUNCED: tuple[str, ...] = (
     RESTART_ALSO,
     STRICT_POLICY,
     REPAIR_WAIT,
+    CLONE_ONLY,
 )

@@ -60,6 +60,8 @@ class FailureHistory:
     search: Search = field(default_factory=Search)
     #: Suspects that a user has released, until they are installed or break it again.
     released: list[Version] = field(default_factory=list)
+    #: The suspects that clones have proven guilty.
+    guilty: list[Version] = field(default_factory=list)
     #: The history before the last patch, which is judged again after a reboot or a late result.
     before: "FailureHistory | None" = None
 
@@ -114,14 +116,21 @@ def proven(tx: Tx, team_id: str, versions: Collection[Version], but: Place | Non
 def tried(tx: Tx, patch: StoredOrder) -> Sequence[PackageChange]:
     """Return the changes of a patch, or those that have broken its clone; also those that dpkg could not unpack."""
     (report,) = _reports(tx, patch, ())
-    if patch.outcome != Outcome.REHEARSAL_FAILED:
-        changes = changes_of(tx, patch.id)
-    else:
-        entries = report.rehearsal.versions if report.rehearsal and not report.release_upgrade else []
-        changes = [PackageChange(name=name, version=new) for name, _, new in (one.partition("=") for one in entries)]
+    changes = on_clone(report) if patch.outcome == Outcome.REHEARSAL_FAILED else changes_of(tx, patch.id)
     names = {change.name for change in changes}
-    refused = [one for one in report.failed_packages() if one.name not in names and not report.release_upgrade]
-    return [*changes, *(PackageChange(name=one.name, version=one.version) for one in refused)]
+    return [*changes, *(one for one in refused(report) if one.name not in names)]
+
+
+def refused(report: PatchReport) -> list[PackageChange]:
+    """Return the versions that dpkg could not install in a patch."""
+    failed = [] if report.release_upgrade else report.failed_packages()
+    return [PackageChange(name=one.name, version=one.version) for one in failed]
+
+
+def on_clone(report: PatchReport) -> list[PackageChange]:
+    """Return the versions that the clone of a patch has installed."""
+    entries = report.rehearsal.versions if report.rehearsal and not report.release_upgrade else []
+    return [PackageChange(name=name, version=new) for name, _, new in (one.partition("=") for one in entries)]
 
 
 def changes_of(tx: Tx, order_id: str) -> list[PackageChange]:
@@ -148,7 +157,10 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
         return
     if patch_upgrade.is_upgrade(patch) and not (verdict.level in DOWN or verdict.changed):
         return  # the guest is as it was, and its patches go on
+    if stored.order_id == patch.id and stored.search.tries and verdict.level not in DOWN:
+        return  # clones have shown more since than the patch did
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
+    old = replace(old, search=replace(old.search, tries=None))
     if verdict.level in PASSED and not old.is_open:
         _put(tx, status, None)
         return
@@ -160,6 +172,7 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
         has_failed=verdict.level not in PASSED,
         before=old,
     )
+    new = replace(new, guilty=[version for version in new.guilty if version in new.search.blamed])
     # A second verdict on the same patch must not undo a release.
     _put(tx, status, new.releasing(stored.released) if stored.order_id == patch.id else new)
 
@@ -169,6 +182,15 @@ def release(tx: Tx, team_id: str, version: Version) -> None:
     for place in of_team(tx, team_id):
         if (status := patch_status_store.find(tx, *place)) is not None:
             _put(tx, status, of(status).releasing([version]))
+
+
+def record_tries(tx: Tx, place: Place, search: Search) -> None:
+    """Record the search of a target as its tries on clones have left it."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        own = of(status)
+        earlier = [one for one in own.guilty if not search.tries or one not in search.tries.versions]
+        guilty = [*earlier, *(search.tries.guilty if search.tries else ())]
+        _put(tx, status, replace(own, search=search, guilty=guilty))
 
 
 def repaired(tx: Tx, place: Place) -> None:

@@ -4,7 +4,7 @@ A target leaves its own suspects. The others leave a version that is blamed, or 
 some target runs it well. A newer version is never held back.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
@@ -39,6 +39,11 @@ class HeldBack:
         """Return the failure history of a target; an empty one if it has none."""
         return self.histories.get(place) or FailureHistory()
 
+    def charge(self, version: Version, broken: Iterable[str]) -> str:
+        """Return what is said of a version that is held back for the targets with these names."""
+        names = list(broken)
+        return charge(version, [item for item in self.suspects.get(version, ()) if item.name in names])
+
     def on(self, place: Place, versions: Iterable[Version]) -> dict[Version, list[str]]:
         """Return those of the versions that a target leaves, each with the names of the targets that it has broken."""
         own = self.of(place)
@@ -48,6 +53,18 @@ class HeldBack:
             for version in versions
             if version in held or (version in self._shared and version not in searched)
         }
+
+
+def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
+    """Return the predicate of a sentence on a version, and the targets that it has or may have broken."""
+    if names := [item.name for item in broken if version in item.guilty]:
+        return f"is proven on a clone to have broken {join_names(names)}"
+    return f"is suspected of having broken {join_names([item.name for item in broken])}"
+
+
+def proof(guilty: Iterable[Version]) -> str:
+    """Return the sentence on the versions that clones have proven guilty."""
+    return f"The cause is {describe(guilty)}, proven on a clone."
 
 
 def describe(versions: Iterable[Version]) -> str:

@@ -1,7 +1,7 @@
 """What follows a patch that has broken its target, as sentences for the report, messages and the console."""
 
 import shlex
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
@@ -12,6 +12,8 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import MAX_NAMED
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -32,7 +34,14 @@ class Remainder:
 
 def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     """Return the headlines of a verdict, and then the advice."""
+    if verdict.breakage and _guilty(tx, patch):  # the node's suspect may have been another
+        return [*without_suspect(verdict).headlines(), *advice(tx, patch, verdict)]
     return [*verdict.headlines(), *advice(tx, patch, verdict)]
+
+
+def without_suspect(verdict: TargetVerdict) -> TargetVerdict:
+    """Return a verdict that says what broke, and names no package."""
+    return replace(verdict, breakage=verdict.breakage and replace(verdict.breakage, package=""))
 
 
 def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
@@ -41,10 +50,16 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     A patch that a later one has superseded has no next step.
     """
     found: list[str] = []
-    if verdict.breakage is None or patch_upgrade.is_upgrade(patch):  # no package of an upgrade can be held back
+    spec = patch.request_as(PatchSpec)
+    if verdict.breakage is None and spec.follows:
+        return [f"This patch follows {spec.follows}, which had failed.", held_versions.proof(spec.guilty)]
+    # No package of an upgrade can be held back.
+    if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or spec.clone_only:
         return found
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
-    if not verdict.breakage.package and ranking.versions:
+    if guilty := _guilty(tx, patch):
+        found.append(held_versions.proof(guilty))
+    elif not verdict.breakage.package and ranking.versions:
         if ranking.count == len(ranking.versions) > MAX_NAMED:
             found.append(f"Suspect: none stands out among its {counted(ranking.count, 'update')}.")
         else:
@@ -54,6 +69,8 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     if own.order_id == patch.id and _has_only_stopped(patch, own):
         found += _after_stop(own, is_scheduled=goes_on(tx, patch))
     elif own.order_id == patch.id:
+        if own.search.tries and own.search.tries.ended:
+            found.append(f"The search on clones has ended early. {own.search.tries.ended}")
         others = len(set(ranking.versions) - set(own.search.held))
         found += [_of_schedule(own, others)] if goes_on(tx, patch) else _by_hand(patch, own, others)
     return found
@@ -72,6 +89,13 @@ def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work that holds its suspects back by itself in later runs."""
     parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
     return parent is not None and parent.kind == "rollout" and parent.request_as(RolloutTerms).continues
+
+
+def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
+    """Return the versions of a failed patch that clones have proven guilty, as long as these are held back."""
+    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    tried = {(change.name, change.version) for change in failure_history.tried(tx, patch)} if own.guilty else set()
+    return [version for version in own.guilty if version in tried]
 
 
 def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:

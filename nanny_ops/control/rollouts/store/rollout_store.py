@@ -19,6 +19,8 @@ from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 
 #: The key of its recheck among the orders of a target.
 RECHECK = "recheck"
+#: What the keys of the orders of its failed patch begin with, once the search on clones has taken a target over.
+FIRST = "first_"
 #: ``no_window``: it waits, and no further window is planned.
 ReasonCode = Literal["no_window"]
 
@@ -43,6 +45,8 @@ class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
     accepted_missed: int
     #: Of a single canary whose failure is accepted in advance, until it is known whether another may take its place.
     has_spare: bool = False
+    #: Targets that the search on clones has taken over; their failures have used up as much of the error budget.
+    searched: int = 0
     #: Of the last ring once it has passed: whether the recheck is still to be ordered.
     recheck: Literal["due", "placed"] | None = None
 

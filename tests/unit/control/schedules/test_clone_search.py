@@ -1,0 +1,263 @@
+"""Where a node allows rehearsals, clones prove the suspect, and the guest gets its other updates in the same night."""
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+import pytest
+from sqlalchemy import select, update
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.tables import core as core_tables
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.schedules import hold_list
+from nanny_ops.protocol.agents.feature import ANNOUNCED, CLONE_ONLY
+from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.patch_report import ServiceChange, Watch
+from nanny_ops.protocol.rollout import RolloutAction
+from nanny_ops.protocol.text.clock import SECOND, stamp
+from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
+from tests.fakes.simulated_fleet import TEAM, Job
+from tests.unit.control.schedules.site import HOUR
+
+INNOCENT = [f"pkg{number:02}" for number in range(20)]
+ALL = [*INNOCENT, "shop"]
+
+
+def broken_by_shop(database: Database, now: datetime, *others: str, **traits: Any) -> PackagedFleet:
+    """Return a fleet in which the update of the package shop breaks the guest shop, which has the most updates."""
+    fleet = PackagedFleet(database, now, {"shop": ALL} | dict.fromkeys(others, ALL[10:]))
+    vars(fleet.guests["shop"]).update(traits)
+    fleet.allow_rehearsals()
+    fleet.publish(*INNOCENT)
+    fleet.publish("shop", breaks=("shop",))
+    return fleet
+
+
+def start(fleet: PackagedFleet, **fields: Any) -> str:
+    fleet.check()
+    return fleet.start(**careful.terms({"after_failure": "continue"} | fields))
+
+
+def holds(fleet: PackagedFleet) -> dict[str, str]:
+    found, _ = fleet.database.read_now(
+        lambda tx: hold_list.page(tx, [TEAM], 50, 0, fleet.now, ended=False, suspects=True, prefix="")
+    )
+    return {hold.package: hold.reason for hold in found}
+
+
+def advice(fleet: PackagedFleet, job: Job) -> str:
+    """Return the advice that 'patch show' prints."""
+    shown = fleet.database.read_now(
+        lambda tx: patch_kind.KIND.to_detail(tx, order_store.find(tx, job.order.id) or job.order, fleet.now)
+    )
+    return " ".join(shown.advice)
+
+
+def patches(fleet: PackagedFleet) -> list[Job]:
+    return [job for job in fleet.jobs if job.kind == "apply"]
+
+
+@pytest.mark.parametrize(
+    ("traits", "clones"), [({}, 2), ({"scapegoat": "pkg03"}, 3), ({"names_suspects": False}, 6)], ids=str
+)
+def test_the_only_guest_gets_all_but_the_guilty_package_in_the_same_night(
+    database: Database, now: datetime, traits: dict[str, Any], clones: int
+) -> None:
+    fleet = broken_by_shop(database, now, **traits)
+    fleet.schedule()
+    fleet.night()
+    shop = fleet.guests["shop"]
+    assert (fleet.pending(), len(shop.rollbacks), len(shop.tries)) == ({"shop": ["shop"]}, 1, clones)
+    assert holds(fleet) == {"shop": "It is proven on a clone to have broken shop."}
+    assert all("The cause is shop 2, proven on a clone." in advice(fleet, job) for job in patches(fleet))
+    assert "The cause is shop 2, proven on a clone." in fleet.night()
+    assert (len(shop.rollbacks), len(shop.tries)) == (1, clones)
+    fleet.publish("shop")
+    assert "proven" not in fleet.night()
+    assert (fleet.pending(), shop.kept) == ({}, set())
+
+
+def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_updates(
+    database: Database, now: datetime
+) -> None:
+    fleet = broken_by_shop(database, now, scapegoat="pkg03", discards=95)
+    fleet.schedule()
+    fleet.check()
+    fleet.run(6 * HOUR)
+    report = fleet.last_report()
+    (entry,) = [item for section in report.summary for item in section.items if item.name == "shop"]
+    assert (report.title, report.severity) == ("web: 1 patched, 1 rolled back first, shop 2 held back", "warning")
+    (line,) = entry.lines
+    assert line == (
+        "Its first patch of this run was rolled back. app.service has failed. The rollback discarded what it wrote in "
+        "1 min 35 s. The cause is shop 2, proven on a clone. It is held back until there is a newer version, and the "
+        "20 other updates are installed."
+    )
+    events = select(core_tables.events.c.payload).where(core_tables.events.c.kind == "patch.ended")
+    ended = [row[0]["record"]["detail"] for row in database.read_now(lambda tx: tx.connection.execute(events).all())]
+    assert sum("clone_only" in detail for detail in ended) == len(fleet.guests["shop"].tries)
+
+
+def test_the_other_guests_follow_the_canary_and_get_its_innocent_suspect_but_not_the_guilty_one(
+    database: Database, now: datetime
+) -> None:
+    fleet = broken_by_shop(database, now, "wiki", "mail", scapegoat="pkg13")
+    fleet.schedule()
+    assert "It is proven on a clone to have broken shop, so it is not installed on wiki, mail" in fleet.night()
+    assert fleet.begun() == ["shop", "shop", "wiki", "mail"]
+    assert fleet.pending() == {name: ["shop"] for name in fleet.guests}
+
+
+def test_a_schedule_that_rehearses_finds_the_cause_without_any_rollback(database: Database, now: datetime) -> None:
+    fleet = broken_by_shop(database, now, scapegoat="pkg03")
+    fleet.schedule(policy={"rehearse": True})
+    assert "Its first patch of this run broke a clone." in fleet.night()
+    assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
+
+
+@pytest.mark.parametrize(
+    ("needs", "also_bad", "guilty", "left"),
+    [
+        ({"pkg04": "shop", "pkg19": "pkg04"}, [], ["shop"], ["pkg04", "pkg19", "shop"]),
+        ({"shop": "pkg04"}, [], ["shop"], ["shop"]),
+        ({"shop": "pkg19", "pkg19": "shop"}, [], ["pkg19", "shop"], ["pkg19", "shop"]),
+        ({}, ["pkg02"], ["pkg02", "shop"], ["pkg02", "shop"]),
+    ],
+    ids=["needed by others", "needs another", "one source", "two causes"],
+)
+def test_the_proof_goes_by_what_the_clones_have_installed(
+    database: Database, now: datetime, needs: dict[str, str], also_bad: list[str], guilty: list[str], left: list[str]
+) -> None:
+    fleet = broken_by_shop(database, now, needs=needs)
+    fleet.guests["shop"].broken_by |= {(name, 2) for name in also_bad}
+    fleet.schedule()
+    fleet.night()
+    assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": left}, 1)
+    assert holds(fleet) == dict.fromkeys(guilty, "It is proven on a clone to have broken shop.")
+
+
+@pytest.mark.parametrize(
+    ("traits", "clones", "why"),
+    [
+        ({"clone_loses": ""}, 2, "A clone with all its updates stayed healthy."),
+        ({"clone_loses": "other.service"}, 2, "A clone failed in another way: other.service has failed."),
+        ({"clone_lacks": SERVICE}, 1, "A clone proves nothing about app.service."),
+        ({"has_clones": False}, 0, "It is privileged."),
+    ],
+)
+def test_without_a_clone_that_fails_alike_the_next_night_holds_the_suspect_back(
+    database: Database, now: datetime, traits: dict[str, Any], clones: int, why: str
+) -> None:
+    fleet = broken_by_shop(database, now, **traits)
+    fleet.schedule()
+    text, shop = fleet.night(), fleet.guests["shop"]
+    assert (fleet.begun(), len(shop.tries), fleet.pending()) == (["shop"], clones, {"shop": ALL})
+    for words in (": 1 rolled back", "Suspect: shop 2 (likely", f"The search on clones has ended early. {why}"):
+        assert words in text
+    assert holds(fleet) == {"shop": "It is suspected of having broken shop."}
+    assert "proven" not in text + fleet.night()
+    assert (fleet.pending(), len(shop.rollbacks)) == ({"shop": ["shop"]}, 1)
+
+
+@pytest.mark.parametrize("obstacle", ["vm", "older agent", "policy", "wait"])
+def test_no_try_is_sent_where_it_is_not_possible_or_not_allowed(
+    database: Database, now: datetime, obstacle: str
+) -> None:
+    fleet = broken_by_shop(database, now)
+    if obstacle == "vm":
+        fleet.report("shop", kind="qemu")
+    elif obstacle == "older agent":
+        older = update(core_tables.agents).values(features=[name for name in ANNOUNCED if name != CLONE_ONLY])
+        database.write_now(lambda tx: tx.connection.execute(older))
+    elif obstacle == "policy":
+        fleet.allow_rehearsals(is_allowed=False)
+    rollout = start(fleet, **({"after_failure": "wait"} if obstacle == "wait" else {}))
+    fleet.run()
+    assert [job for job in fleet.jobs if job.order.request.get("clone_only")] == []
+    assert fleet.targets(rollout)["shop"].outcome == "rolled_back"
+
+
+@pytest.mark.parametrize("action", ["pause", "abort", "skip-ring", None])
+def test_a_stop_or_the_end_of_the_window_leaves_the_narrowed_search_to_the_next_run(
+    database: Database, now: datetime, action: RolloutAction | None
+) -> None:
+    fleet = broken_by_shop(database, now, scapegoat="pkg03")
+    # The check takes 1800 seconds, the patch 60 and a try 30; a try needs 600 left.
+    until = {} if action else {"until": stamp(now + (1800 + 675) * SECOND)}
+    rollout, shop = start(fleet, reboot="never", **until), fleet.guests["shop"]
+    if action:
+        fleet.run(75)
+        fleet.act(rollout, action)
+    fleet.run()
+    target = fleet.targets(rollout)["shop"]
+    assert (target.state, target.outcome, list(target.orders)) == ("failed", "rolled_back", ["patch"])
+    assert (fleet.begun(), len(shop.tries)) == (["shop"], 1)
+    assert "the next run holds back pkg03 2, shop 2, and" in advice(fleet, patches(fleet)[0])
+    if "abort" in fleet.get(rollout).actions:
+        fleet.act(rollout, "abort")
+    for _ in range(2):
+        start(fleet)
+        fleet.run()
+    assert (fleet.pending(), len(shop.rollbacks)) == ({"shop": ["shop"]}, 1)
+
+
+def test_a_guest_that_is_still_reported_as_stopped_by_its_rollback_is_waited_for(
+    database: Database, now: datetime
+) -> None:
+    fleet = broken_by_shop(database, now)
+    start(fleet)
+    fleet.later(50, lambda tx: fleet.report("shop", tx, status="stopped"))
+    fleet.later(130, lambda tx: fleet.report("shop", tx, status="running"))
+    fleet.run()
+    assert fleet.pending() == {"shop": ["shop"]}
+
+
+def test_tries_leave_their_place_in_the_ring_to_the_next_guest(database: Database, now: datetime) -> None:
+    fleet = broken_by_shop(database, now, "wiki", names_suspects=False)
+    rollout = start(fleet, rings=[{"concurrency": 1, "max_failures": 1}])
+    fleet.run()
+    assert (fleet.begun(), fleet.get(rollout).counts) == (["shop", "wiki", "shop"], {"succeeded": 2})
+
+
+def test_a_rollback_uses_up_the_error_budget_also_if_its_cause_is_proven(database: Database, now: datetime) -> None:
+    fleet = broken_by_shop(database, now, "wiki", "mail", "db")
+    fleet.guests["wiki"].broken_by = {("pkg15", 2)}
+    rollout = start(fleet, rings=[{"concurrency": 1, "max_failures": 1}])
+    fleet.machines["wiki"].seconds = 600
+    fleet.run()
+    assert (fleet.get(rollout).state, fleet.begun(), fleet.guests["wiki"].tries) == ("halted", ["shop", "wiki"], [])
+
+
+def test_a_failure_after_the_reboot_is_searched_too(database: Database, now: datetime) -> None:
+    class BreaksAtBoot(PackagedFleet):
+        """The patch passes; the check after the reboot finds the loss, and the rollout orders the rollback."""
+
+        def finish(self, tx: Any, job: Job) -> None:
+            if job.kind == "rollback":
+                self.guests["shop"].has = dict.fromkeys(ALL, 1)
+                super(PackagedFleet, self).finish(tx, job)
+            else:
+                super().finish(tx, job)
+
+        def _result(self, job: Job) -> Any:
+            guest, is_try = self.guests["shop"], job.order.request.get("clone_only")
+            guest.broken_by = {("shop", 2)} if is_try else set()
+            found = super()._result(job)
+            if is_try or not (job.kind == "apply" or job.order.request.get("verifies")):
+                return found
+            is_broken = job.kind != "apply" and guest.has["shop"] == 2
+            lost = [ServiceChange(kind="service", name=SERVICE, how="failed", lost=True, text="It is down.")]
+            watch = Watch(result="broken" if is_broken else "healthy")
+            report = replace(found.report, watch=watch, service_changes=lost if is_broken else [])
+            return replace(found, report=report)
+
+    fleet = BreaksAtBoot(database, now, {"shop": ALL})
+    fleet.allow_rehearsals()
+    fleet.publish(*ALL)
+    rollout = start(fleet, reboot="always")
+    fleet.run()
+    target = fleet.targets(rollout)["shop"]
+    assert (target.state, fleet.pending(), fleet.begun("rollback")) == ("succeeded", {"shop": ["shop"]}, ["shop"])
+    assert "was rolled back. It is down. The rollback discarded" in target.verdict.lines()[0]
