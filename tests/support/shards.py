@@ -211,7 +211,14 @@ SHARDS = (
     ),
     Shard(
         "rehearsals",
-        covers=_source("machine/rehearsal", "machine/release", "machine/procedure", "machine/clone_remover.py"),
+        covers=_source(
+            "machine/rehearsal",
+            "machine/release",
+            "machine/procedure",
+            "machine/clone_remover.py",
+            "control/rollouts/clone_search.py",
+            "control/patching/failure/clone_try.py",
+        ),
         files=_tests("e2e/releases", "rehearsed_upgrade", "rehearsal"),
         images=("release",),
     ),

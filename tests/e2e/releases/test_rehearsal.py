@@ -53,11 +53,11 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             made.close()
 
 
-def offer(site: Site, settings: str) -> ReleaseGuest:
-    """Offer the next version as the only update, from the guest's memory, which a clone has no more than a network."""
+def offer(site: Site, settings: str, *others: Deb) -> ReleaseGuest:
+    """Offer the next version and these others, from the guest's memory, which a clone has no more than a network."""
     guest, repository = ReleaseGuest(site.lab, site.post.vmid), AptRepository(site.directory / "repository")
     version = len(list(repository.directory.glob("pool/*/*.deb"))) + 1
-    repository.add(Deb(PACKAGE, str(version), files={FILE: settings}))
+    repository.add(Deb(PACKAGE, str(version), files={FILE: settings}), *others)
     repository.copy_to(site.container(guest.vmid).rootfs)
     guest.sh(
         "list=/etc/apt/sources.list.d/nanny-demo.list; folder=$(sed -n '1s/.*file:\\([^ ]*\\).*/\\1/p' $list)\n"
@@ -130,3 +130,28 @@ def test_no_clone_is_left_when_agent_and_job_are_killed_while_it_runs(site: Site
     assert (ended["outcome"], "the script was not run" in ended["reason"]) == ("agent_error", True), ended["reason"]
     assert (state(guest), leftovers(lab)) == (before, [])
     assert {row["vmid"] for row in site.rows("/api/proxmox/guests")} == set(lab.cluster.guests)
+
+
+@pytest.mark.timeout(2 * PATCH)
+def test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updates_in_the_same_run(site: Site) -> None:
+    restart = {"postinst": "#!/bin/sh\nsystemctl restart nginx || true\n"}
+    guest = offer(site, GOOD, Deb("site-tools", "1"), Deb("site-theme", "1"))
+    guest.sh(f"apt-get -q update; apt-get -qy install {PACKAGE} site-tools site-theme")
+    before = guest.sh(f"dpkg-query -W {PACKAGE}")
+    offer(site, HARMFUL, Deb("site-tools", "2", scripts=restart), Deb("site-theme", "2"))
+    words = ("rollout", "start", "--vmid", str(guest.vmid), "--careful", "--after-failure", "continue", "--json")
+    code, said = typed(site, "nanny-ops", *words)
+    assert code == 0, said
+    (rollout,) = site.rows("/api/rollouts")
+
+    def targets() -> list[dict[str, Any]]:
+        return list(site.rows(f"/api/rollouts/{rollout['id']}/targets"))
+
+    until(lambda: targets()[0]["state"] not in {"pending", "running"}, "the guest is done", 2 * PATCH - 300, LONG_PAUSE)
+    (target,) = targets()
+    assert (target["state"], site.look(target["orders"]["first_patch"])["outcome"]) == ("succeeded", "rolled_back")
+    assert guest.sh(f"dpkg-query -W {PACKAGE} site-theme site-tools") == f"{before}\nsite-theme\t2\nsite-tools\t2"
+    assert (guest.page(), leftovers(site.lab)) == (f"8.2: {DATA}", [])
+    for command in (("patch", "show", str(guest.vmid)), ("report", rollout["id"])):
+        said = " ".join(typed(site, "nanny-ops", *command)[1].split())
+        assert re.search(rf"The cause is {PACKAGE} \d+, proven on a clone", said), said

@@ -323,6 +323,15 @@ def test_a_rehearsal_needs_its_own_key_in_the_policy(tmp_path: Path) -> None:
     assert "not rehearsed" in refused(make(tmp_path, "rehearsals = true"), replace(JOB, plan=job.plan))[1]
 
 
+def test_a_try_on_a_clone_is_only_a_rehearsal(tmp_path: Path) -> None:
+    plan, allowing = Plan(rehearse=True, clone_only=True), make(tmp_path, "rehearsals = true")
+    job = replace(APPLY, vmid=101, plan=plan)
+    assert allowing.authorize(job) == job
+    for other in (replace(plan, rehearse=False), replace(plan, protect="require-backup")):
+        assert "A try on a clone" in refused(allowing, replace(job, plan=other))[1]
+    assert "does not allow rehearsals" in refused(make(tmp_path, "# all patches"), job)[1]
+
+
 def upgrade_job(script: bytes, *hooks: HookScript) -> ScriptJob:
     plan = Plan(release_upgrade=ReleaseUpgrade(), hooks=list(hooks))
     return replace(APPLY, vmid=101, script=script, sha256=hashlib.sha256(script).hexdigest(), signatures=[], plan=plan)

@@ -370,6 +370,17 @@ def test_images_are_updated_only_if_the_policy_allows_that_and_are_always_watche
     assert (job.images.update, [probe.kind for probe in job.plan.probes]) == (True, ["services"])
 
 
+def test_a_try_comes_as_a_dry_run_and_needs_the_permissions_of_a_rehearsed_patch(bench: Bench) -> None:
+    order = {"mode": "dry-run", "clone_only": True, "lxc_id": "lxc-100", "vmid": "100"}
+    assert bench.refusal(**order) is Outcome.REFUSED
+    bench.policy = Policy(rehearsals=True, modes=frozenset({"dry-run"}))
+    assert bench.refusal(**order) is Outcome.REFUSED
+    bench.policy = Policy(rehearsals=True)
+    bench.run(**order)
+    job = bench.machine.started[0]
+    assert (job.dry_run, job.argv, job.plan.rehearse, job.plan.clone_only) == (False, [], True, True)
+
+
 UPGRADE: dict[str, Any] = {"mode": "apply", "vmid": "100", "release_upgrade": {"to": "13"}}
 MAY_UPGRADE = Policy(operations=frozenset({"release-upgrade"}))
 

@@ -2,13 +2,17 @@
 
 from dataclasses import replace
 from datetime import datetime
-from typing import Any
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, cast
 
 import pytest
 from sqlalchemy import select, update
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables import core as core_tables
+from nanny_ops.control.notifications import rule
+from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.schedules import hold_list
@@ -92,12 +96,17 @@ def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_upda
     (line,) = entry.lines
     assert line == (
         "Its first patch of this run was rolled back. app.service has failed. The rollback discarded what it wrote in "
-        "1 min 35 s. The cause is shop 2, proven on a clone. It is held back until there is a newer version, and the "
+        "95 seconds. The cause is shop 2, proven on a clone. It is held back until there is a newer version, and the "
         "20 other updates are installed."
     )
     events = select(core_tables.events.c.payload).where(core_tables.events.c.kind == "patch.ended")
-    ended = [row[0]["record"]["detail"] for row in database.read_now(lambda tx: tx.connection.execute(events).all())]
-    assert sum("clone_only" in detail for detail in ended) == len(fleet.guests["shop"].tries)
+    ended = [row[0]["record"] for row in database.read_now(lambda tx: tx.connection.execute(events).all())]
+    tries = [record for record in ended if "clone_only" in record["detail"]]
+    assert len(tries) == len(fleet.guests["shop"].tries)
+    receiver = cast("Target", SimpleNamespace(events=[], rules=["all"]))
+    assert [
+        record for record in ended if not database.read_now(partial(rule.wants, target=receiver, record=record))
+    ] == tries
 
 
 def test_the_other_guests_follow_the_canary_and_get_its_innocent_suspect_but_not_the_guilty_one(
