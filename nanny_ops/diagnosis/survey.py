@@ -132,7 +132,10 @@ def _program(command: str) -> str:
 
 def _lost_in(step: StepResults) -> list[CommandResult]:
     """Return the results that time or load has cost; where no command ran at all, the probes look for the reason."""
-    reached = {result.on for result in step.command_results if result.status == "exited"}
+    # The agent itself answers for the kept profiles, also of a guest that is stopped.
+    reached = {
+        one.on for one in step.command_results if one.status == "exited" and not one.command.startswith("profile ")
+    }
     return [
         result
         for result in step.command_results

@@ -79,3 +79,8 @@ def test_a_port_is_not_closed_because_the_list_of_sockets_was_cut() -> None:
 
 def test_dpkg_is_not_called_interrupted_while_it_may_run() -> None:
     assert replay("dpkg-interrupted", {"cmdline": TIMEOUT}).causes == []
+
+
+def test_a_guest_that_runs_no_command_is_explained_completely_from_its_node() -> None:
+    played = replay("process-limit-reached")
+    assert (played.causes, played.diagnosis.partial) == (["process-limit-reached"], "")
