@@ -250,7 +250,8 @@ class PatchOperation(PatchOptions):
     #: After a patch that broke its target: the suspects if its node has named none, and what happens or can be done
     #: next, as sentences. Empty in lists.
     advice: list[str] = field(default_factory=list)
-    #: A model's opinion on why it was rolled back, or broke its clone; null in lists, and if no model has answered.
+    #: A model's opinion on why it was rolled back or broke its clone; after a search on clones, on the patch that had
+    #: failed before it. Null in lists, and if no model has answered.
     explanation: Explanation | None = None
     #: When the script's output was deleted because of its age, else null.
     outputs_dropped_at: str | None = None

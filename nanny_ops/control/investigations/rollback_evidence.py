@@ -16,6 +16,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store.rollout_store import FIRST
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
@@ -103,7 +104,7 @@ def _of_rollback(tx: Tx, rollback: StoredOrder) -> Failure | None:
     target = rollout_store.target_of_order(tx, rollback.parent_id or "", rollback.target, rollback.id)
     orders = target.orders if target else {}
     # A search for the suspect keeps the orders of the first attempt under other keys.
-    prefix = "first_" if orders.get(f"first_{verification.ROLLBACK}") == rollback.id else ""
+    prefix = FIRST if orders.get(FIRST + verification.ROLLBACK) == rollback.id else ""
     patch, check_id = order_store.find(tx, orders.get(f"{prefix}patch", "")), orders.get(prefix + verification.FAILED)
     return Failure(patch, rollback, check_id, is_undone=True) if patch and check_id else None
 

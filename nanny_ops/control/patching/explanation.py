@@ -7,7 +7,9 @@ from msgspec import convert, to_builtins
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.explanation import Explanation
+from nanny_ops.protocol.operation import GOOD
 
 #: Types of order events: a control plane has begun to ask; and the answer, which is empty if none came.
 ASKED, ANSWERED = "explanation_asked", "explanation"
@@ -41,6 +43,12 @@ def find(tx: Tx, order_id: str) -> Explanation | None:
     """Return the explanation of a patch, if it has one."""
     found = event_store.of_order(tx, order_id, 0, 1, type_=ANSWERED)
     return convert(found[0].data, Explanation) if found and found[0].data else None
+
+
+def of(tx: Tx, patch: StoredOrder) -> Explanation | None:
+    """Return what is shown with a patch; one that has succeeded after a search on clones has that of the failed one."""
+    first = patch.request_as(PatchSpec).follows if patch.outcome in GOOD else ""
+    return find(tx, first or patch.id)
 
 
 def lines(tx: Tx, order_id: str) -> list[str]:

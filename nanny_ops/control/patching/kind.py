@@ -181,7 +181,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         report = None if body is None else _current(tx, order, patch_report.restored(body))
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
         advice = next_steps.advice(tx, order, patch_verdict.of(order))
-        found = replace(found, explanation=explanation.find(tx, order.id))
+        found = replace(found, explanation=explanation.of(tx, order))
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:

@@ -19,7 +19,7 @@ from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.verdict import DOWN, PASSED
+from nanny_ops.protocol.verdict import DOWN, PASSED, SEARCHED
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 #: The status of an item for a warning, where the words of its code do not fit one target.
@@ -80,7 +80,7 @@ def of_targets(
         if verdict.is_at_least("failed"):
             troubles = [_problem(tx, target, proposed)]
         else:
-            troubles = list(_warnings(target, chosen, holds.days))
+            troubles = list(_warnings(tx, target, chosen, holds.days))
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason("security_updates_left")
         entries.append(
             Entry(
@@ -135,7 +135,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     )
 
 
-def _warnings(item: ReportTarget, chosen: Held, days: int) -> Iterator[ReportItem]:
+def _warnings(tx: Tx, item: ReportTarget, chosen: Held, days: int) -> Iterator[ReportItem]:
     verdict = verdict_of(item)
     if verdict.level not in PASSED:
         return
@@ -144,6 +144,8 @@ def _warnings(item: ReportTarget, chosen: Held, days: int) -> Iterator[ReportIte
         advice = replace(verdict, reasons=[reason]).remedy(item.target, item.order_id)
         if reason.code == "reboot_required" and not (reason.names or reason.detail):
             lines = []  # its status says as much
+        elif reason.code in SEARCHED and (patch := order_store.find(tx, item.order_id)):
+            lines += found.lines() if (found := explanation.of(tx, patch)) else []
         elif reason.code == "security_updates_left" and chosen.overdue:
             lines.append(f"Held back for more than {counted(days, 'day')}: {first_of(chosen.overdue, NAMED)}.")
             advice = "Check whether the hold is still needed."

@@ -152,6 +152,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
     }
     is_reason_said = is_told or bool(operation.waiting_for) or any(operation.reason in line for line in judged)
     wait = operation.repair_wait
+    explained = "earlier failure" if operation.outcome in set(GOOD) else "explanation"
     return {
         "order": operation.id,
         "what": _what(operation),
@@ -173,7 +174,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "reason": None if is_reason_said else operation.reason,
         "failure": wait and "\n".join(wait.failure),
         "what to do": "\n".join(wait.advice(vmid) if wait else operation.advice) or advice(operation, verdict),
-        "explanation": operation.explanation and "\n".join(operation.explanation.lines()),
+        explained: operation.explanation and "\n".join(operation.explanation.lines()),
         "target": kept(operation),
         "exit code": operation.exit_code or None,
         "took": None if operation.duration is None else f"{operation.duration / 1000:.1f} s",
