@@ -10,7 +10,7 @@ from nanny_ops.diagnosis.measure import Values, printable
 from nanny_ops.diagnosis.probes import PROBES
 from nanny_ops.diagnosis.verdict import Verdict
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep, StepResults, TimelineEntry
-from nanny_ops.protocol.logic.timeline import LEAD, LEAD_PLAN, with_timeline
+from nanny_ops.protocol.logic.timeline import LACKING, LEAD, LEAD_PLAN, with_timeline
 
 MAX_CAUSES = 6
 MAX_EXAMPLES = 3
@@ -62,7 +62,7 @@ class Findings:
 
     def _lack(self) -> str:
         reasons = list(dict.fromkeys(printable(reason).rstrip(".") for reason in self.lacked))[:MAX_EXAMPLES]
-        return f"Some readings are lacking, so a cause may be missed: {'; '.join(reasons)}." if reasons else ""
+        return f"{LACKING} {'; '.join(reasons)}." if reasons else ""
 
     def _leads(self) -> list[Verdict]:
         """Return the observations, without those that add nothing to a cause or to the same line with its change."""

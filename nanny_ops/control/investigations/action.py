@@ -26,6 +26,7 @@ from nanny_ops.protocol.diagnosis import MODEL_RULE, Diagnosis
 from nanny_ops.protocol.investigation import ProposedAction
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic.timeline import LACKING
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.playbook_run import PlaybookRunRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -145,7 +146,7 @@ class Approvals:
 
 
 def _require_confirmed(action: ProposedAction, diagnosis: Diagnosis) -> None:
-    if diagnosis.partial:
+    if diagnosis.partial and not diagnosis.partial.startswith(LACKING):
         raise Conflict(f"The check is incomplete; nothing was changed. {diagnosis.partial}")
     causes = [cause for cause in diagnosis.causes if action.rule in {cause.rule, MODEL_RULE}]
     if (action.action, action.argument) not in {

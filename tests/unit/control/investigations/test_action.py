@@ -103,3 +103,10 @@ async def test_an_unconfirmed_action_is_dropped(site: Site, operator: Person) ->
     await site.run(check)
     assert "disabled" in site.get(key).actions[1].reason
     assert (site.get(key).actions[1].state, site.orders("reboot")) == ("dropped", [])
+
+
+async def test_a_reading_that_timed_out_does_not_hold_back_a_confirmed_action(site: Site, operator: Person) -> None:
+    key = (await site.run()).id
+    site.machine = lambda command: machine_output(command) | ({"status": "timeout"} if "/proc/locks" in command else {})
+    check = await site.run(approve(site, operator, key, 2).check_id)
+    assert (check.outcome, bool(site.get(key).actions[1].order_id)) == ("partial", True)
