@@ -5,6 +5,8 @@ from typing import Annotated, Literal
 
 from annotated_types import Ge, Le, MaxLen
 
+from nanny_ops.protocol.text.clock import parse_reported
+
 #: The longest wait in seconds, and how often one upgrade may wait.
 MAX_SECONDS, MAX_WAITS = 48 * 3600, 10
 #: The lines on a failure, and the characters of each.
@@ -27,14 +29,26 @@ class RepairWait:
 
     def headline(self) -> str:
         """Return its state in one sentence."""
-        return f"The upgrade has failed, and waits for a repair until {self.until}."
+        return f"The upgrade has failed, and waits for a repair until {self.deadline()}."
+
+    def deadline(self) -> str:
+        """Return its end as a person reads it."""
+        until = parse_reported(self.until)
+        return f"{until:%Y-%m-%d %H:%M} UTC" if until else self.until
+
+    def describe(self, guest: str) -> str:
+        """Return its state and the commands that end it, for a request that it stands in the way of."""
+        return (
+            f"{self.headline()} After your repair, run 'nanny-ops release-upgrade continue {guest}'; "
+            f"'nanny-ops release-upgrade rollback {guest}' goes back."
+        )
 
     def advice(self, guest: str) -> list[str]:
         """Return what a person can do; ``guest`` is the number or name by which commands find it."""
         return [
             f"Repair the guest; 'nanny-ops release-upgrade show {guest}' has the remedies that are known.",
             f"Then 'nanny-ops release-upgrade continue {guest}' finishes the installation, reboots and checks it.",
-            f"'nanny-ops release-upgrade rollback {guest}' goes back now; else the node does so at {self.until}.",
+            f"'nanny-ops release-upgrade rollback {guest}' goes back now; else the node does so at {self.deadline()}.",
             "A rollback loses all that the guest has written since its snapshot, also during this wait.",
             "Make no snapshot of it meanwhile: on ZFS that prevents the rollback.",
         ]

@@ -21,6 +21,7 @@ from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts import halt as rollout_halt
@@ -33,6 +34,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import Finding
+from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.schedule import Schedule
 from nanny_ops.protocol.text.clock import stamp
@@ -58,6 +60,8 @@ class Overview:
     rollouts: list[Rollout]
     maintenances: list[NamedOrder]
     schedules: list[Schedule]
+    #: Upgrades that wait for a repair.
+    waits: list[tuple[NamedOrder, RepairWait]]
     failures: list[NamedOrder]
     failure_count: int
     recent: list[NamedOrder]
@@ -98,6 +102,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
         maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
+        waits=_waits(tx, person),
         failures=order_history.with_names(tx, failures),
         failure_count=count,
         recent=order_history.page(tx, last_day, MAX_SHOWN)[0],
@@ -109,6 +114,11 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         holds=ChosenHolds(tx, person.teams, settings, now, excluded),
         halts=halts,
     )
+
+
+def _waits(tx: Tx, person: Person) -> list[tuple[NamedOrder, RepairWait]]:
+    found = [pair for team_id in person.teams for pair in repair_wait.waiting(tx, team_id)]
+    return [(named, wait) for order, wait in found for named in order_history.with_names(tx, [order])]
 
 
 def _halts(tx: Tx, stopped: list[Rollout], shown: set[str]) -> dict[str, tuple[Rollout, bool]]:

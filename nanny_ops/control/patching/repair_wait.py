@@ -11,6 +11,7 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict
@@ -25,6 +26,18 @@ def of(order: StoredOrder) -> RepairWait | None:
     if order.status != Status.RUNNING or not order.request.get("repair_wait"):
         return None
     return order.request_as(PatchSpec).repair_wait
+
+
+def waiting(tx: Tx, team_id: str) -> list[tuple[StoredOrder, RepairWait]]:
+    """Return a team's upgrades that wait, each with its wait."""
+    return [(order, wait) for order in order_store.waiting_for_repair(tx, team_id) if (wait := of(order))]
+
+
+def refuse_if_waiting(tx: Tx, team_id: str, agent_id: str, target: str) -> None:
+    """Raise Conflict if the upgrade of a target waits."""
+    for order, wait in waiting(tx, team_id):
+        if (order.agent_id, order.target) == (agent_id, target):
+            raise Conflict(wait.describe(str(order.vmid)), order_id=order.id)
 
 
 def record(tx: Tx, order: StoredOrder, reported: RepairWait | None, now: datetime) -> StoredOrder:
@@ -57,11 +70,13 @@ def decide(tx: Tx, person: Person, order_id: str, action: Action, now: datetime)
     if (wait := of(order)) is None:
         raise Conflict(f"The order is {order.status}, and does not wait for a repair.", status=order.status)
     if now >= parse_stamp(wait.until):
-        raise Conflict(f"Its wait has ended at {wait.until}, so its node rolls the guest back.", status=order.status)
+        raise Conflict(
+            f"Its wait has ended at {wait.deadline()}, so its node rolls the guest back.", status=order.status
+        )
     if order.silent_at is not None:
         raise Conflict(
             "Its agent does not respond, so the decision would not arrive. Start the agent and try again; "
-            f"otherwise the node rolls the guest back at {wait.until}.",
+            f"otherwise the node rolls the guest back at {wait.deadline()}.",
             status=order.status,
         )
     audit.note(tx, f"patch.{action}", order.id, now, order.team_id, agent=order.agent_id, target=order.target)

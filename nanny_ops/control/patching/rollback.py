@@ -22,7 +22,7 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store import lease_store
+from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import guest_disks, repair_wait, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
@@ -69,7 +69,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
                 f"other; 'nanny-ops snapshot list --guest {guest.vmid}' shows those that it has made.",
                 field="snapshot",
             )
-        _require_usable(snapshot.to_responses(tx, [row], now)[0])
+        _require_usable(tx, snapshot.to_responses(tx, [row], now)[0])
         _require_free(tx, guest, now)
         if selection_store.reporting(tx, [agent.team_id]).get((guest.scope, guest.node), agent.id) != agent.id:
             raise Conflict(f"Guest {guest.vmid} is on {guest.node}; send the order to the agent of that node.")
@@ -107,7 +107,7 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
     guest = proxmox_store.guest(tx, row.guest_id or "", person.teams)
     agent_id = selection_store.reporting(tx, [guest.team_id]).get((guest.scope, guest.node), "") if guest else ""
     try:
-        _require_usable(row)
+        _require_usable(tx, row)
         if (agent := agent_store.get(tx, agent_id, person.teams)) is None:
             raise Conflict(f"No agent runs on the node of guest {row.vmid}. {BY_HAND}")  # noqa: TRY301
         request = RollbackRequest(agent_id=agent.id, vmid=row.vmid, snapshot=row.name)
@@ -133,7 +133,7 @@ def _undoes_upgrade(tx: Tx, row: snapshot_store.Snapshot) -> bool:
     return patch_upgrade.undone_by_rollback(tx, row.team_id, row.scope, row.target, row.made_at or row.created_at)
 
 
-def _require_usable(row: SnapshotRow) -> None:
+def _require_usable(tx: Tx, row: SnapshotRow) -> None:
     """Raise Conflict unless it is a snapshot that an ended order made, and that may still exist."""
     if row.kind != "snapshot":
         raise Conflict(f"{row.name} is a backup; restore it in Proxmox VE.")
@@ -142,6 +142,8 @@ def _require_usable(row: SnapshotRow) -> None:
     if row.operation_id is None:
         raise Conflict(f"No known order made the snapshot {row.name}, so nanny-ops does not use it. {BY_HAND}")
     if row.in_use:
+        if (order := order_store.find(tx, row.operation_id)) and (wait := repair_wait.of(order)):
+            raise Conflict(wait.describe(str(row.vmid)))
         raise Conflict(f"The patch {row.operation_id} has not ended; wait for it, or cancel it.")
 
 
@@ -150,9 +152,8 @@ def _require_free(tx: Tx, guest: Guest, now: datetime) -> None:
     if any(own.id == guest.id for own in own_machine.guests(tx, guest.team_id, [guest.scope])):
         raise Conflict(f"The control plane runs in guest {guest.vmid}, and would lose this order with it. {BY_HAND}")
     target = f"{guest.kind}:{guest.vmid}"
-    if (holder := lease_store.on_target(tx, guest.scope, target, now)) and repair_wait.of(holder):
-        command = f"nanny-ops release-upgrade rollback {guest.vmid}"
-        raise Conflict(f"The upgrade of guest {guest.vmid} waits for a repair; '{command}' rolls that back.")
+    if (holder := lease_store.on_target(tx, guest.scope, target, now)) and (wait := repair_wait.of(holder)):
+        raise Conflict(wait.describe(str(guest.vmid)))
     for other in prune_store.open_on(tx, guest.scope, target):
         raise Conflict(f"The order {other.id} about the snapshots of guest {guest.vmid} is {other.status}.")
 

@@ -14,7 +14,7 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import repair_wait, status_update
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.readiness import TIMEOUT, ReadinessRequest, ReadinessResult
@@ -36,6 +36,7 @@ class ReadinessKind(OrderKind[ReadinessRequest, ReadinessResult, Order]):
         if self.name not in agent.features:
             raise Conflict(f"The agent on {agent.hostname} cannot check the readiness for a release; update it.")
         target = order_target.find(tx, agent, request.vmid)
+        repair_wait.refuse_if_waiting(tx, agent.team_id, agent.id, target.name)  # it would queue for hours
         policy = policies.get_policy(tx, agent)
         if policy is not None and self.name in (policy.operations or ()):
             policies.require_allowed(tx, agent, self.name, target.vmid, now)

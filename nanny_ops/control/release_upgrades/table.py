@@ -12,6 +12,7 @@ from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.release_upgrades import upgrade
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.logic import next_release
@@ -72,11 +73,16 @@ def _of_team(tx: Tx, team_id: str, now: datetime) -> Iterator[tuple[Candidate, R
     own = own_machine.places(tx, team_id, candidates)
     checks = {(order.agent_id, order.target): order.id for order in order_store.open_of_kind(tx, team_id, "readiness")}
     forbidden = {agent.id: upgrade.refusal_by_policy(tx, agent) for agent in hosts}
+    waits = {(order.agent_id, order.target): wait for order, wait in repair_wait.waiting(tx, team_id)}
     for item in candidates:
         agent_id = item.agent.id if item.agent else ""
         assessed = status[item.guest.id if item.guest else agent_id]
         last = fleet_readiness.of(assessed.kept)
         known = last.readiness if last else _without_check(assessed.system)
+        summary = known.describe() if last or known.state != "unknown" else UNCHECKED
+        obstacle = upgrade.obstacle(item.agent, item.target, known, is_own=item.place in own)
+        if item.guest and (wait := waits.get((agent_id, item.target))):
+            summary, obstacle = wait.headline(), wait.describe(str(item.guest.vmid))
         yield (
             item,
             ReadinessRow(
@@ -89,9 +95,8 @@ def _of_team(tx: Tx, team_id: str, now: datetime) -> Iterator[tuple[Candidate, R
                 team_id=team_id,
                 system=_name(assessed, known),
                 state=known.state,
-                summary=known.describe() if last or known.state != "unknown" else UNCHECKED,
-                obstacle=upgrade.obstacle(item.agent, item.target, known, is_own=item.place in own)
-                or forbidden.get(agent_id, ""),
+                summary=summary,
+                obstacle=obstacle or forbidden.get(agent_id, ""),
                 readiness=last.readiness if last else None,
                 checked_at=last.at if last else None,
                 order_id=last.order_id if last else None,

@@ -16,6 +16,7 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching import repair_wait
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.policy import how_to_allow_order
 from nanny_ops.protocol.logic import next_release
@@ -98,6 +99,7 @@ def _require_possible(tx: Tx, agent: Agent, target: order_target.Target, now: da
         raise Conflict(reason)
     policies.require_allowed(tx, agent, OPERATION, target.vmid, now, mode="apply")
     tx.lock(f"release upgrade {scope} {target.name}")
+    repair_wait.refuse_if_waiting(tx, agent.team_id, agent.id, target.name)
     for other in order_store.open_of_kind(tx, agent.team_id, "patch"):
         if (other.agent_id, other.target) == (agent.id, target.name) and patch_upgrade.is_upgrade(other):
             raise Conflict(f"The upgrade {other.id} of this guest is {other.status}.", order_id=other.id)

@@ -26,6 +26,13 @@ class Failure(Struct, frozen=True):
     reason: str
 
 
+class LogEnds(Struct, frozen=True):
+    """Where the logs of a target end at one moment: its clock, and the size of each log file."""
+
+    time: int
+    sizes: dict[str, int]
+
+
 class ScriptResult(Struct, frozen=True, kw_only=True):
     """How the script has ended; the fields after ``reason`` are those of its process, whose output is in files."""
 
@@ -227,6 +234,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     repair_cause: Failure | None = None
     #: Whether a person has continued it, and the installation has not been finished since.
     must_resume: bool = False
+    #: Read between the last repair and the reboot; None without a repair.
+    logs_at_repair: LogEnds | None = None
 
     # A rehearsal
     #: The version of each package that was downloaded for it; None without a download.
@@ -277,6 +286,7 @@ ONLY_REPORTED = frozenset(
         "evidence",
         "images_left",
         "leftovers",
+        "logs_at_repair",
         "node",
         "overridden",
         "protection_remark",

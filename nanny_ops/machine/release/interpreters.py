@@ -8,7 +8,7 @@ from nanny_ops.machine.release.check import found, listed, repair
 from nanny_ops.machine.release.facts import Facts
 from nanny_ops.protocol.readiness import Check
 
-_ROLLBACK = "A service that needs them fails, and the upgrade is rolled back."
+ROLLBACK = "A service that needs them fails, and the upgrade is rolled back."
 _OFFLINE = "A clone has no network, so for a rehearsal the script must install from files in the guest."
 
 
@@ -44,7 +44,7 @@ def checks(facts: Facts) -> Iterator[Check]:
             continue
         names = listed(module.removesuffix(".dist-info").removesuffix(".egg-info") for _, module in own)
         folders = listed(folder for folder, _ in own)
-        text = f"{installer.interpreter} does not find what {name} has installed in {folders}: {names}. {_ROLLBACK}"
+        text = f"{installer.interpreter} does not find what {name} has installed in {folders}: {names}. {ROLLBACK}"
         deed = f"runs '{installer.again}' for each, as its owner"
         yield found("modules", "attention", text, f"{installer.first} {repair(deed)} {_OFFLINE}", after=True)
 
@@ -53,7 +53,7 @@ def _environments(facts: Facts) -> Iterator[Check]:
     of_pipx = [folder for folder in facts.all("venv") if "/pipx/venvs/" in folder]
     others = [folder for folder in facts.all("venv") if folder not in of_pipx]
     if others:
-        text = f"With Python 3.13 these virtual environments lose their modules: {listed(others)}. {_ROLLBACK}"
+        text = f"With Python 3.13 these virtual environments lose their modules: {listed(others)}. {ROLLBACK}"
         remedy = _renewal(others[0] if len(others) == 1 else "FOLDER")
         yield found("python-venv", "attention", text, remedy, after=True)
     if of_pipx:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from nanny_ops.diagnosis.profile import listed
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.target_query import Query, run_queries
+from nanny_ops.machine.release import interpreters
 from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.readiness import MAX_CHECKS, Check, ReadinessReport
@@ -20,6 +21,14 @@ echo "$obsolete" | awk -F / 'NF > 1 { print "obsolete", $1 }'
 """
 #: The key that is recorded if the packages could not be listed.
 _UNLISTED = "unlisted"
+#: The remedies after the upgrade, for the checks whose own remedy is about preparing it.
+_AFTERWARDS = {
+    "php": "Unless you or a repair have done so, copy your settings and pools to the same places in /etc/php/8.4.",
+    "modules": "Unless you or a repair have done so, install those that you need again, as their owner.",
+    "python-venv": "Unless you or a repair have done so, run 'python3 -m venv --upgrade FOLDER' for each environment, "
+    "and install its modules again; the old ones are in FOLDER/lib/python3.11/site-packages. "
+    "For pipx, run 'pipx reinstall-all' as their owner.",
+}
 
 
 def record(context: JobContext) -> None:
@@ -48,7 +57,13 @@ def to_do(context: JobContext, readiness: ReadinessReport, conffiles: Sequence[s
     if _UNLISTED in found:
         text = "The packages that are not needed any more, or that get no more fixes, could not be listed."
         own.append(_task("obsolete-packages", text, "Run 'apt-get -s autoremove' and \"apt list '?obsolete'\"."))
-    return [*(check for check in readiness.checks if check.after), *own][-MAX_CHECKS:]
+    return [*(_afterwards(check) for check in readiness.checks if check.after), *own][-MAX_CHECKS:]
+
+
+def _afterwards(check: Check) -> Check:
+    """Return a check without what has been true only before the upgrade."""
+    text = check.text.removesuffix(interpreters.ROLLBACK).rstrip()
+    return replace(check, text=text, remedy=_AFTERWARDS.get(check.name, check.remedy))
 
 
 def _tasks(conffiles: Sequence[str], unneeded: Sequence[str], obsolete: Sequence[str]) -> Iterator[Check]:

@@ -111,6 +111,11 @@ def _agents_out_of_service(fleet: Overview) -> Iterator[Item]:
 
 
 def _failed_work(fleet: Overview) -> Iterator[Item]:
+    for row, wait in fleet.waits:
+        title = f"Release upgrade of {short(row.name)} waits for a repair"
+        detail = " ".join([*wait.failure[:1], f"Without a decision it is rolled back at {wait.deadline()}."])
+        yield Item("bad", f"{ORDERS}/{row.order.id}", title, detail)
+
     for row in fleet.maintenances:
         url, title = f"/console/maintenances/{row.order.id}", f"Maintenance of {short(row.name)} is {row.state}"
         yield Item(display.tone(row.state), url, title, row.order.reason, row.order.updated_at)

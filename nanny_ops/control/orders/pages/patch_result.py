@@ -69,5 +69,7 @@ def _success(patch: PatchOperation, target: Target | None) -> tuple[str, list[st
 def _snapshot_id(tx: Tx, person: Person, order: StoredOrder, verdict: TargetVerdict | None, now: datetime) -> str:
     if order.team_id not in person.teams_as("operator") or verdict is None or verdict.reason("rolled_back"):
         return ""
+    if order.finished_at is None:  # the order still needs its snapshot, so a rollback would be refused
+        return ""
     wanted = snapshot_store.Filter(operation_id=order.id, kind="snapshot", states=("made", "kept"))
     return next((row.id for row in snapshot.page(tx, person, wanted, 1, 0, now)[0] if row.there is not False), "")

@@ -11,7 +11,7 @@ from sqlalchemy import ColumnElement, Executable, Row, bindparam, func, insert, 
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.protocol.operation import MOVES, OPEN, AnyKind
+from nanny_ops.protocol.operation import MOVES, OPEN, AnyKind, Status
 
 T = TypeVar("T")
 #: The expiry of orders that do not expire: the year 9999.
@@ -182,6 +182,14 @@ def open_by_agent(tx: Tx, agent_ids: Collection[str]) -> dict[str, list[StoredOr
 def open_of_kind(tx: Tx, team_id: str, kind: str) -> list[StoredOrder]:
     """Return a team's orders of a kind that have not ended, oldest first."""
     chosen = (operations.c.team_id == team_id) & (operations.c.kind == kind) & operations.c.status.in_(OPEN)
+    rows = tx.connection.execute(select(operations).where(chosen).order_by(operations.c.created_at, operations.c.id))
+    return [StoredOrder(**row._mapping) for row in rows]
+
+
+def waiting_for_repair(tx: Tx, team_id: str) -> list[StoredOrder]:
+    """Return a team's running orders that have reported a wait for a repair, oldest first."""
+    chosen = (operations.c.team_id == team_id) & (operations.c.status == Status.RUNNING)
+    chosen &= operations.c.request[("repair_wait", "until")].as_string().is_not(None)
     rows = tx.connection.execute(select(operations).where(chosen).order_by(operations.c.created_at, operations.c.id))
     return [StoredOrder(**row._mapping) for row in rows]
 

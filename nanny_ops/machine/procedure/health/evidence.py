@@ -6,14 +6,16 @@ from typing import NamedTuple
 
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.diagnosis.sources import decisive_line
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import container_suspects, shell, signs, suspects
+from nanny_ops.machine.procedure.health import container_suspects, look, shell, signs, suspects
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import LogEnds
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import MAX_EVIDENCE, SavedEvidence
 from nanny_ops.protocol.text.redaction import masked_text
@@ -51,6 +53,16 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
         others = suspects.find(context.target, baseline, leads._replace(clue=None) if is_inside else leads)
         named += [one for one in others if one.name not in {other.name for other in named}]
     context.remember(suspects=named)
+
+
+def mark_repair(context: JobContext) -> None:
+    """Record where the logs end after a repair; once the target has rebooted, no error before that is evidence."""
+    try:
+        now = look.parse(target_query.run_queries(context.target, look.queries(None, read_only=True)))
+    except MachineError as error:  # the evidence then begins earlier
+        context.log(error)
+    else:
+        context.remember(logs_at_repair=LogEnds(now.time, now.logs))
 
 
 def of_services(context: JobContext, before: Look, now: Look, findings: Sequence[Finding]) -> list[Said]:
@@ -141,19 +153,22 @@ def _words(before: Look, now: Look, item: Item) -> str:
 
 
 def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) -> Iterator[Said]:
-    grown = [path for path, size in now.logs.items() if size != before.logs.get(path, 0)]
+    facts = context.journal.facts
+    start = facts.logs_at_repair if facts.rebooted and facts.logs_at_repair else LogEnds(before.time, before.logs)
+    grown = [path for path, size in now.logs.items() if size != start.sizes.get(path, 0)]
     files: dict[str, str] = {}
     for name in units:
         files |= {path: name for path in grown if path not in files and signs.is_log_of(name, path)}
     journals = [name for name in units if now.has_systemd and not name.startswith((SUPERVISED, CONTAINER))]
-    sources = [(name, "unit", name, before.time) for name in journals]
-    sources += [(name, "container", name, before.time) for name in units if name in now.containers]
-    sources += [(name, "file", path, before.logs.get(path, 0)) for path, name in files.items()][:MAX_FILES]
+    sources = [(name, "unit", name, before.time, start.time) for name in journals]
+    sources += [(name, "container", name, before.time, before.time) for name in units if name in now.containers]
+    for path, name in list(files.items())[:MAX_FILES]:
+        sources.append((name, "file", path, before.logs.get(path, 0), start.sizes.get(path, 0)))
     seconds = 4 * LOG_SECONDS if now.containers else LOG_SECONDS  # docker is called twice, and starts slowly
     queries = [shell.query("evidence", *map(str, one[1:]), seconds=seconds, max_output=17_000) for one in sources]
     answers = target_query.run_queries(context.target, queries)
     running = {item.name for item in now.served.items if item.kind == "service"}
-    for (name, _kind, subject, _start), answer in zip(sources, answers, strict=True):
+    for (name, _kind, subject, _end, _start), answer in zip(sources, answers, strict=True):
         earlier, mark, text = answer.output.partition("\n--\n")
         if mark and text.strip():
             has_ended = not now.has_systemd and name not in running

@@ -1,11 +1,12 @@
 # shellcheck shell=sh
 # Print the end of a log before a patch, a line "--", and what the log has gained since.
 # Arguments: "unit" or "container", its name, and the time of the patch; or "file", a path, and its size then.
+# For a unit or a file, a later time or size may follow; what the log has gained before that is left out.
 export LC_ALL=C
 if [ "$1" = unit ]; then
     journalctl -q -o cat -n 100 -u "$2" --until "@$3" | tail -c 8000
     printf '\n--\n'
-    journalctl -q -o cat -n 60 -u "$2" --since "@$3" | cut -c 1-600 | tail -c 8000
+    journalctl -q -o cat -n 60 -u "$2" --since "@${4:-$3}" | cut -c 1-600 | tail -c 8000
 elif [ "$1" = container ]; then
     export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
     # A container that was recreated has no earlier lines.
@@ -13,9 +14,11 @@ elif [ "$1" = container ]; then
     printf '\n--\n'
     docker logs --tail 60 --since "$3" "${2#*:}" 2>&1 | cut -c 1-600 | tail -c 8000
 else
-    size=$3
-    [ "$(stat -c %s "$2")" -ge "$size" ] || size=0 # it was rotated
+    size=$3 start=${4:-$3}
+    # A log that is shorter than it was has been rotated.
+    [ "$start" -ge "$size" ] || size=0
+    [ "$(stat -c %s "$2")" -ge "$start" ] || size=0 start=0
     tail -c "+$((size > 8000 ? size - 8000 : 1))" "$2" | head -c "$((size > 8000 ? 8000 : size))"
     printf '\n--\n'
-    tail -c "+$((size + 1))" "$2" | tail -n 40 | cut -c 1-600 | tail -c 8000
+    tail -c "+$((start + 1))" "$2" | tail -n 40 | cut -c 1-600 | tail -c 8000
 fi

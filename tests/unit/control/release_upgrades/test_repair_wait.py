@@ -19,7 +19,7 @@ from nanny_ops.protocol.release_upgrade import REPAIRS
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.support.operator_client import sign_in_as
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.release_upgrades.site import FAILURE, WEB1, change, finish, place, report_wait
+from tests.unit.control.release_upgrades.site import FAILURE, WEB1, change, finish, place, report_wait, row
 
 FOUR_HOURS = {"wait_for_repair_seconds": 4 * 3600}
 
@@ -55,6 +55,26 @@ def test_the_order_the_console_and_a_message_say_what_failed_and_what_to_do(
         page = sign_in_as(fleet, role).get(f"/console/orders/{waiting}").text
         assert "&lt;b&gt;mail_location" in page
         assert (f"/console/orders/{waiting}/continue" in page) == (role == "operator")
+
+
+def test_the_overview_and_the_readiness_show_the_wait_until_it_is_decided(
+    fleet: TestClient, waiting: str, now: datetime
+) -> None:
+    title, until = "Release upgrade of web1 waits for a repair", f"{now + timedelta(hours=4):%Y-%m-%d %H:%M} UTC"
+    assert title in fleet.get("/api/overview").text
+    assert row(fleet)["summary"] == f"The upgrade has failed, and waits for a repair until {until}."
+    assert "release-upgrade continue 100" in row(fleet)["obstacle"]
+    fleet.post(f"/api/patches/{waiting}/continue")
+    assert (title in fleet.get("/api/overview").text, row(fleet)["obstacle"]) == (False, "")
+
+
+@pytest.mark.usefixtures("waiting")
+@pytest.mark.parametrize(("path", "fields"), [("release-upgrades", {}), ("orders", {"kind": "readiness"})])
+def test_another_upgrade_or_a_check_is_refused_with_the_way_on(
+    fleet: TestClient, path: str, fields: dict[str, str]
+) -> None:
+    answer = fleet.post(f"/api/{path}", json=WEB1 | fields)
+    assert (answer.status_code, "release-upgrade continue 100" in answer.text) == (409, True), answer.text
 
 
 @pytest.mark.parametrize("action", ["continue", "rollback"])

@@ -8,18 +8,21 @@ import pytest
 
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine.launch import repair_decision
+from nanny_ops.machine.procedure.health import evidence
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
-from nanny_ops.machine.release import apt_files, readiness, repair
-from nanny_ops.machine.release.upgrade import HALF_DONE
+from nanny_ops.machine.release import apt_files, leftovers, readiness, repair, trixie
+from nanny_ops.machine.release.facts import Facts
+from nanny_ops.machine.release.upgrade import HALF_DONE, REPAIRS_RAN
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import Call
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.release_upgrade import REPAIRS, ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import MAX_WAITS, Action, RepairDecision, RepairWait
+from tests.support.tree import PACKAGE
 from tests.unit.machine.procedure.stage import LIST, ended, hook
 from tests.unit.machine.procedure.test_workflow import go, outcomes
-from tests.unit.machine.release.test_upgrade import NOTES, PLAN, Killed, Scripts, UpgradePlay
+from tests.unit.machine.release.test_upgrade import NOTES, PLAN, READY, Killed, Scripts, UpgradePlay
 
 WAIT = 600
 STOPPED = RunResult(Outcome.SCRIPT_FAILED, "dovecot-core failed.", ended(100, NOTES + LIST))
@@ -172,3 +175,30 @@ def test_a_request_of_the_reboot_that_gets_no_answer_is_repeated(play: WaitingPl
 
     play.script, play.node.before = play.installs(FINISHED), lose_first
     assert (go(play)[0].outcome, len(lost), play.waits, play.node.running) == (Outcome.OK, 1, [], True)
+
+
+@pytest.mark.parametrize(("repaired", "marks"), [("by hand", [[]]), ("prepared", [[]]), ("not", [])])
+def test_the_logs_are_marked_between_a_repair_and_the_reboot(
+    play: WaitingPlay, monkeypatch: pytest.MonkeyPatch, repaired: str, marks: list[list[str]]
+) -> None:
+    assert REPAIRS_RAN in (PACKAGE / "patch_scripts/apt_release_repairs.sh").read_text()
+    ran = f'nanny-note {{"kind": "warning", "text": "{REPAIRS_RAN}: 50-mail."}}\n'.encode()
+    prepared = replace(FINISHED, done=ended(0, ran + NOTES + LIST))
+    play.script = play.installs({"by hand": STOPPED, "prepared": prepared, "not": FINISHED}[repaired])
+    play.admin, found = lambda _wait: "continue", []
+    monkeypatch.setattr(evidence, "mark_repair", lambda _context: found.append(play.power_calls()))
+    assert (go(play)[0].outcome, found) == (Outcome.OK, marks)
+
+
+def test_what_is_left_to_do_does_not_advise_to_prepare_the_upgrade(play: WaitingPlay) -> None:
+    rows = {
+        "package": ["ii \tphp8.2-common"],
+        "venv": ["/opt/app", "/root/.local/pipx/venvs/borg"],
+        "venv_unfinished": [""],
+        "module": ["gem\t/var/lib\tc"],
+    }
+    checks = list(trixie.checks(Facts(rows), (), ("php8.4-common",), boots=False))
+    assert [REPAIRS in check.remedy for check in checks] == [True] * 5
+    tasks = leftovers.to_do(play.context(), replace(READY, checks=checks), [])
+    assert [task.name for task in tasks] == [check.name for check in checks]
+    assert not [task for task in tasks if REPAIRS in task.remedy or "rolled back" in task.text]

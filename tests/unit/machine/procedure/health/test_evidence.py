@@ -1,11 +1,19 @@
 """Which evidence explains a failure, and to which packages it leads."""
 
+import subprocess
+from pathlib import Path
+
 import pytest
 
-from nanny_ops.machine.procedure import network_probe
-from nanny_ops.machine.procedure.health import evidence, suspects
+from nanny_ops.diagnosis.profile import Item
+from nanny_ops.machine.procedure import network_probe, target_query
+from nanny_ops.machine.procedure.health import evidence, look, suspects
 from nanny_ops.machine.procedure.health.evidence import Said
+from nanny_ops.machine.procedure.health.finding import loss
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.patch_report import SavedEvidence
+from tests.unit.machine.procedure.stage import Play
 
 UPSTREAM = "[error] 7#7: connect() failed (111: Connection refused) while connecting to upstream"
 CHANGED = dict.fromkeys(("libc6:amd64", "libfoo2t64", "nginx", "python3-yaml", "python3-six", "shop", "shop-docs"), "2")
@@ -72,3 +80,33 @@ def test_another_service_is_suspected_before_the_libraries_only_without_an_error
 )
 def test_the_text_of_a_page_has_its_error_and_no_markup_source_or_secret(body: str, text: str) -> None:
     assert network_probe.excerpt(body) == text
+
+
+OLD_ERROR = "ERROR: no module named cgi\n"
+
+
+@pytest.mark.parametrize(
+    ("rebooted", "afterwards", "quoted"),
+    [(True, "listening\n", False), (True, OLD_ERROR, True), (False, "listening\n", True)],
+)
+def test_an_error_from_before_a_repair_is_quoted_only_if_it_may_still_hold(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rebooted: bool, afterwards: str, quoted: bool
+) -> None:
+    log, context = tmp_path / "stock.log", Play(tmp_path).context()
+
+    def logged(text: str) -> Look:
+        with log.open("a") as file:
+            file.write(text)
+        return Look(profile_rows=[], rows=[f"log\t{log}\t{log.stat().st_size}"])
+
+    def run(query: Query) -> QueryResult:
+        return QueryResult(code=0, output=subprocess.check_output(query.argv, text=True))
+
+    before = logged("started\n")
+    monkeypatch.setattr(look, "parse", lambda _answers: logged(OLD_ERROR))
+    evidence.mark_repair(context)
+    context.remember(rebooted=rebooted)
+    monkeypatch.setattr(target_query, "run_queries", lambda _target, queries: list(map(run, queries)))
+    finding = loss(Item("service", "stock.service", "running", unit="stock.service"), "changed", "is slow", "weak", 0)
+    (found,) = evidence.of_services(context, before, logged(afterwards), [finding])
+    assert ("cgi" in found.evidence.line, "cgi" in found.evidence.text) == (quoted, quoted)
