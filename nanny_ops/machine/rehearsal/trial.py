@@ -21,7 +21,7 @@ from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.rehearsal import admission, script
-from nanny_ops.machine.release import reboot
+from nanny_ops.machine.release import reboot, repair
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.logic.package_list import plain
@@ -92,6 +92,8 @@ class Trial:
         is_complete = done.outcome is Outcome.PARTIAL and changed == self._context.journal.facts.downloaded
         if done.outcome is not Outcome.OK and not is_complete:
             raise admission.refusal(f"Its clone did not install all that was downloaded. {done.reason}")
+        if repair.were_prepared(done):
+            evidence.mark_repair(self._clone)
         return f"{counted(len(changed), 'package')} installed."
 
     def reboot(self) -> str:

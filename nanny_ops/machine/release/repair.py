@@ -10,6 +10,7 @@ from datetime import timedelta
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.launch import repair_decision
+from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import hook, rollback, step_script
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
@@ -29,8 +30,16 @@ from nanny_ops.protocol.text.plural import first_of
 PAUSE, SCRIPT_PAUSE = 1.0, 5.0
 #: Suspects that are named.
 NAMED = 5
+#: How the script begins its note on the prepared repairs.
+REPAIRS_RAN = "Prepared repairs have run"
 #: The steps that judge the upgraded guest; they run again after each repair.
 _JUDGING = (reboot.STEP, network.STEP, "bake", "probe", WATCH)
+
+
+def were_prepared(run_result: RunResult) -> bool:
+    """Return whether a run of the script has included prepared repairs."""
+    notes = note.read(run_result.done.stdout).notes if run_result.done else []
+    return any(text.startswith(REPAIRS_RAN) for text in notes)
 
 
 def may_wait(context: JobContext, failure: RunResult) -> bool:

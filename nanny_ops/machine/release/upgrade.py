@@ -21,8 +21,6 @@ HALF_DONE = "The upgrade stopped halfway, which leaves packages of both releases
 #: The exit code of a script that has installed everything, when a prepared repair has failed.
 REPAIR_FAILED = 10
 NOT_REPAIRED = "The new release is installed, but a prepared repair has failed."
-#: How the script begins its note on them.
-REPAIRS_RAN = "Prepared repairs have run"
 
 
 class Upgrade(Workflow):
@@ -48,13 +46,10 @@ class Upgrade(Workflow):
             return RunResult(Outcome.UNHEALTHY, NOT_REPAIRED)
         if run_result.outcome not in GOOD:
             return None if _is_untouched(run_result) else self._half_done(run_result)
-        if self._is_repaired(run_result) and not self.context.journal.begun(reboot.STEP):
+        is_repaired = self.context.journal.facts.repair_waits > 0 or repair.were_prepared(run_result)
+        if is_repaired and not self.context.journal.begun(reboot.STEP):
             evidence.mark_repair(self.context)
         return reboot_and_compare(self.context)
-
-    def _is_repaired(self, run_result: RunResult) -> bool:
-        is_prepared = any(text.startswith(REPAIRS_RAN) for text in self._notes(run_result).notes)
-        return is_prepared or self.context.journal.facts.repair_waits > 0
 
     def _half_done(self, run_result: RunResult) -> RunResult:
         seen = stoppage.examine(self.context, run_result.done.stdout) if run_result.done else ""

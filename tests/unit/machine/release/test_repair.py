@@ -13,7 +13,8 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.release import apt_files, leftovers, readiness, repair, trixie
 from nanny_ops.machine.release.facts import Facts
-from nanny_ops.machine.release.upgrade import HALF_DONE, REPAIRS_RAN
+from nanny_ops.machine.release.repair import REPAIRS_RAN
+from nanny_ops.machine.release.upgrade import HALF_DONE
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import Call
 from nanny_ops.protocol.operation import Outcome
