@@ -58,7 +58,9 @@ def run(target: Target, facts: Facts, simulation: Simulation, seconds_left: floa
     else:
         scripts = text_of([FOLDER / "trial_copy.sh"]), text_of([CONFIG_TESTS, FOLDER / "trial_tests.sh"])
         try:
-            rows = run_script(target, _PARTS, " ".join(testable), *scripts, *simulation.arguments, seconds=seconds)
+            arguments = (" ".join(testable), *scripts, *simulation.arguments)
+            # Every Debian has dash. BusyBox as sh would use its own unshare, tar and mount, which lack options.
+            rows = run_script(target, _PARTS, *arguments, seconds=seconds, shell="dash")
             trials = [judge(service, rows) for service in testable]
         except MachineError as error:
             trials = [_unchecked(service, error.message) for service in testable]

@@ -88,4 +88,4 @@ done
 while IFS= read -r to && IFS= read -r path; do
     [ -e "$work/new/$path" ] || ln -s "$to" "$work/new/$path"
 done <"$work/links"
-$apart sh -c "$copy" sh "$work" "$tests" $testable
+$apart dash -c "$copy" sh "$work" "$tests" $testable

@@ -27,6 +27,6 @@ mount -n -t proc -o ro proc "$root/proc" && mount -n -t tmpfs -o size=1m,mode=75
 for device in null zero random urandom; do
     : >"$root/dev/$device" && mount -n --bind "/dev/$device" "$root/dev/$device" || give_up
 done
-chroot "$root" sh -c "$tests" sh old "$work" "$@" || exit
+chroot "$root" dash -c "$tests" sh old "$work" "$@" || exit
 overlay /usr "$work/new/usr" || give_up
-chroot "$root" sh -c "$tests" sh new "$work" "$@" && echo 'done'
+chroot "$root" dash -c "$tests" sh new "$work" "$@" && echo 'done'
