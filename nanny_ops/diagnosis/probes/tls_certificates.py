@@ -44,7 +44,7 @@ class Certificate:
     process: str = ""
     unit: str = ""
     file: str = ""
-    renewed_file: str = ""
+    renewed_file: str | None = ""
 
 
 @dataclass(kw_only=True)
@@ -101,11 +101,15 @@ def certificates(survey: Survey) -> Iterator[Certificate]:
         elif port in _TLS_PORTS or output.missing:
             survey.skip(f"port {port}: {output.failure}")
     serves_none = not served and not any(outputs[port].timed_out for port in outputs.keys() & _TLS_PORTS)
-    files = _files(survey) if any(c.remaining < 0 for c in served) or (requested and serves_none) else []
+    wants_files = any(c.remaining < 0 for c in served) or (requested and serves_none)
+    files, is_lost = _files(survey) if wants_files else ([], False)
     for certificate in served or files:
         same = [file for file in files if file.subject == certificate.subject]
         certificate.file = next((file.location for file in same if file.not_after == certificate.not_after), "")
         certificate.renewed_file = next((file.location for file in same if file.remaining > 0), "")
+        if is_lost and certificate.remaining < 0 and not certificate.renewed_file:
+            certificate.renewed_file = None
+            survey.skip(f"that of {certificate.location} has expired, and whether it was renewed is unknown")
         yield certificate
 
 
@@ -123,7 +127,8 @@ def _handshake(survey: Survey, socket: Socket) -> Output:
     return survey.run(f"openssl s_client -connect {_address(socket)} | openssl x509 {_FIELDS}")
 
 
-def _files(survey: Survey) -> list[Certificate]:
+def _files(survey: Survey) -> tuple[list[Certificate], bool]:
+    """Return the certificates in files, and whether a reading for them was lost."""
     # Renewals are numbered, so the highest number comes first.
     paths = sorted(
         survey.run(_FILES).findall(r"^/[\w@+./-]+$"), key=lambda p: (-int(extract(r"(\d+)\.\w+$", p) or 0), p)
@@ -132,7 +137,8 @@ def _files(survey: Survey) -> list[Certificate]:
     for output in outputs.values():
         if not output.ran:
             survey.skip(output.failure)
-    return [certificate for path, output in outputs.items() if (certificate := _parse(survey, output, path))]
+    found = [certificate for path, output in outputs.items() if (certificate := _parse(survey, output, path))]
+    return found, any(map(survey.is_lost, (survey.run(_FILES), *outputs.values())))
 
 
 def _parse(survey: Survey, output: Output, location: str) -> Certificate | None:
