@@ -1,7 +1,7 @@
 """Details of a patch job beside its list of changes: skipped packages, steps, protection, probes and hooks."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from typing import Annotated, Any, Literal
 
 from annotated_types import Ge, Le, MaxLen
@@ -152,6 +152,8 @@ class Watch:
     result: Word = "unknown"
     reason: Sentence = ""
     seconds: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
+    #: After a rollback: what was lost before that; ``service_changes`` then compares the restored target.
+    lost: Annotated[list[ServiceChange], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Jobs that were still in progress at its end, and that the reboot after the patch would cut off.
     jobs: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: The services that were asked before and after, such as ``redis-server.service (Redis)``, and the admin's checks;
@@ -303,6 +305,11 @@ class PatchReport:
     #: Further notes, such as warnings of the script.
     notes: Annotated[list[Sentence], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
+    def losses(self) -> list[ServiceChange]:
+        """Return what the change has cost the target, also if a rollback has brought it back."""
+        changes = [*(self.watch.lost if self.watch else ()), *(self.service_changes or ())]
+        return [change for change in changes if change.lost]
+
     def failed_packages(self) -> list[Suspect]:
         """Return the suspects that dpkg could not install."""
         return [suspect for suspect in self.suspects if suspect.why == INSTALLATION]
@@ -351,6 +358,9 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
         report[name] = [kind(**_known(kind, item)) for item in report.get(name, ())]
     for name, single in SINGLE.items():
         report[name] = None if report.get(name) is None else single(**_known(single, report[name]))
+    if report["watch"] is not None:
+        lost = [ServiceChange(**_known(ServiceChange, item)) for item in values["watch"].get("lost", ())]
+        report["watch"] = replace(report["watch"], lost=lost)
     if (changes := report.get("service_changes")) is not None:
         report["service_changes"] = [ServiceChange(**_known(ServiceChange, item)) for item in changes]
     if (applications := report.get("applications")) is not None:

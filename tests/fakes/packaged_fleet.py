@@ -31,6 +31,7 @@ from nanny_ops.protocol.patch_report import (
     ServiceChange,
     Suspect,
     System,
+    Watch,
 )
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.rehearsal import Rehearsal
@@ -214,6 +215,8 @@ class PackagedFleet(ScheduledFleet):
             found = replace(found, service_changes=[lost], suspects=_suspects(guest, new, bad[0][0]))
         if bad and guest.has_snapshots:
             guest.rollbacks.append(new)
+            watch = Watch(result="broken", reason=f"{SERVICE} has failed.", lost=found.losses())
+            found = replace(found, watch=watch, service_changes=[])  # these compare the restored guest
             return "rolled_back", replace(found, rolled_back=True, discarded_seconds=guest.discards)
         guest.has |= new
         guest.is_healthy &= not bad

@@ -52,6 +52,9 @@ class Disks(Figures):
     def keep(self, guest: Guest, name: str) -> None:
         self.kept[name] = self.app[guest.vmid]
 
+    def restore(self, guest: Guest, name: str) -> None:
+        self.app[guest.vmid] = self.kept[name]
+
     def clone(self, source: Guest, name: str, guest: Guest) -> None:
         del source
         self.app[guest.vmid] = self.kept[name]

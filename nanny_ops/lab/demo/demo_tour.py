@@ -3,7 +3,7 @@
 from nanny_ops.lab.demo import demo_guests, demo_release, demo_shop
 from nanny_ops.lab.demo.demo_guests import DB, WEB
 from nanny_ops.lab.demo.demo_night import SCHEDULE
-from nanny_ops.lab.demo.stage import Stage
+from nanny_ops.lab.demo.stage import Stage, allow_rehearsals
 from nanny_ops.lab.lab import Lab
 
 FILL = "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
@@ -13,6 +13,7 @@ PRICES: dict[str, dict[str, float]] = {"node": {"monthly_rate": 300}, "storage":
 
 def prepare(stage: Stage, lab: Lab) -> None:
     """Give the other commands something to show. Raises MachineError."""
+    allow_rehearsals(stage)  # only now: a search on clones would make the story some minutes longer
     for kind, price in PRICES.items():
         pricing = {"hourly_rate": 0, "currency": "EUR", **price}
         stage.post("/api/supply-catalog", {"name": f"any {kind}", "type": kind, "pricing": pricing})

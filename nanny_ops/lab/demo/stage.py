@@ -32,7 +32,6 @@ EMAIL = "admin@example.com"
 #: What the nodes' policy allows; without one only dry runs would be allowed.
 POLICY = """operations = ["patch", "reboot", "prune", "investigation", "restart", "release-upgrade"]
 images = true
-rehearsals = true
 """
 #: With this line the nodes run only the scripts that nanny-ops ships.
 STRICT = "own_scripts = []\n"
@@ -133,6 +132,18 @@ def cluster(stage: Stage, lab: Lab, policy: str = POLICY + STRICT) -> Iterator[N
         _enrol(stage, lab)
         stage.wait("the agents to report their guests", lambda: _is_reported(stage, lab))
         yield
+
+
+def allow_rehearsals(stage: Stage) -> None:
+    """Let the nodes clone their containers from now on. Raises MachineError."""
+    with (stage.home / "policy.toml").open("a") as policy:
+        policy.write("rehearsals = true\n")
+
+    def is_reported() -> bool:
+        agents = (stage.get(f"/api/agents/{agent['agent_id']}") for agent in stage.items("/api/agents"))
+        return all((agent["policy"] or {}).get("rehearsals") for agent in agents)
+
+    stage.wait("the agents to report their policy", is_reported)
 
 
 def _operator(line: str) -> list[str]:

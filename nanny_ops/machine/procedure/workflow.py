@@ -98,7 +98,7 @@ class Workflow:
             probes=context.probes[:256],
             boot_services=facts.boot_services[:MAX_PATHS],
             service_changes=comparison.changes(context),
-            watch=result.watch(context),
+            watch=result.to_report(context),
             unreadable=readability.recorded(context),
             evidence=facts.evidence,
             suspects=facts.suspects,

@@ -37,7 +37,7 @@ def after(tx: Tx, search: Search, order: StoredOrder, failed: Sequence[str]) -> 
 
 def _losses(report: PatchReport) -> dict[str, str]:
     """Return what an order has found broken, by name, with the words that a rehearsal has for it."""
-    lost = {one.name: Item(one.kind, one.name, "").label for one in report.service_changes or () if one.lost}
+    lost = {one.name: Item(one.kind, one.name, "").label for one in report.losses()}
     excused = {"services", *(probe.name for probe in report.probes if probe.stage == "before" and not probe.healthy)}
     failing = {probe.name for probe in report.probes if probe.stage == "after" and probe.healthy is False}
     lost |= {name: f"probe {name}" for name in sorted(failing - excused)}

@@ -225,7 +225,7 @@ def _after(
     if ranking.is_guess:
         ranking = rank(tx, patch, search.within(changes), looks)
     reports = _reports(tx, patch, looks)
-    lost = sorted({change.name for one in reports for change in one.service_changes or () if change.lost})
+    lost = sorted({change.name for one in reports for change in one.losses()})
     if old.in_a_row and set(lost) & set(old.lost):
         earlier = {(change.name, change.version) for change in changes_of(tx, old.order_id)}
         if earlier.intersection(ranking.likeliest):  # what is suspected now explains the earlier failure too
@@ -251,7 +251,7 @@ def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequen
 
 def _units(reports: Sequence[PatchReport]) -> list[str]:
     """Return the services that were lost, and those whose logs explain a failure; a container has its own files."""
-    names = {item.name for one in reports for item in one.service_changes or () if item.lost and item.kind == "service"}
+    names = {item.name for one in reports for item in one.losses() if item.kind == "service"}
     names |= {
         item.subject for one in reports for item in one.evidence if item.line and item.subject.endswith(".service")
     }

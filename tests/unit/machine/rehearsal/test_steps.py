@@ -126,6 +126,14 @@ def test_a_try_ends_with_what_its_clone_shows_and_installs_nothing_on_the_origin
     assert (node.disks.app[VMID], node.original.snapshots, node.leftovers()) == ("1", {}, [])
 
 
+def test_a_rolled_back_guest_names_its_loss_as_its_clone_does(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path, offered="broken")
+    result = node.run(plan=Plan(protect="require-snapshot", probes=[Probe(kind="services")]))
+    assert result.report is not None
+    assert (result.outcome, result.report.service_changes) == ("rolled_back", [])
+    assert [change.name for change in result.report.losses()] == ["app.service"]
+
+
 def test_an_installation_that_fails_on_the_clone_keeps_its_output(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
     node.code_on_clone = 100
