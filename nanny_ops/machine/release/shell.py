@@ -19,9 +19,9 @@ def text_of(parts: Sequence[Path]) -> str:
     return "\n".join(compact(part.read_text("ascii")) for part in parts)
 
 
-def run_script(target: Target, parts: Sequence[Path], *arguments: str, seconds: int, shell: str = "sh") -> Rows:
+def run_script(target: Target, parts: Sequence[Path], *arguments: str, seconds: int, sh: str = "sh") -> Rows:
     """Run the script that consists of some files; it ends by printing ``done``. Raises MachineError."""
-    query = Query(argv=[shell, "-c", text_of(parts), "sh", *arguments], seconds=seconds, max_output=MAX_RESULTS)
+    query = Query(argv=[sh, "-c", text_of(parts), "sh", *arguments], seconds=seconds, max_output=MAX_RESULTS)
     (result,) = run_queries(target, [query])
     rows: Rows = {}
     for line in result.output.split("\n"):

@@ -60,7 +60,7 @@ def run(target: Target, facts: Facts, simulation: Simulation, seconds_left: floa
         try:
             arguments = (" ".join(testable), *scripts, *simulation.arguments)
             # Every Debian has dash. BusyBox as sh would use its own unshare, tar and mount, which lack options.
-            rows = run_script(target, _PARTS, *arguments, seconds=seconds, shell="dash")
+            rows = run_script(target, _PARTS, *arguments, seconds=seconds, sh="dash")
             trials = [judge(service, rows) for service in testable]
         except MachineError as error:
             trials = [_unchecked(service, error.message) for service in testable]
