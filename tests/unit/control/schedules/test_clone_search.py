@@ -212,6 +212,27 @@ def test_a_stop_or_the_end_of_the_window_leaves_the_narrowed_search_to_the_next_
     assert (fleet.pending(), len(shop.rollbacks)) == ({"shop": ["shop"]}, 1)
 
 
+def test_a_try_whose_agent_stays_away_leaves_the_guest_as_failed_as_it_was(database: Database, now: datetime) -> None:
+    fleet = broken_by_shop(database, now)
+    rollout = start(fleet)
+    fleet.later(61, lambda _tx: fleet.silent.add("pve1"))
+    fleet.run(12 * HOUR)
+    target = fleet.targets(rollout)["shop"]
+    assert (target.state, target.outcome, list(target.orders)) == ("failed", "rolled_back", ["patch"])
+    assert "has ended early" in advice(fleet, patches(fleet)[0])
+
+
+def test_a_second_patch_that_fails_as_no_clone_did_is_not_searched_again(database: Database, now: datetime) -> None:
+    fleet = broken_by_shop(database, now)
+    rollout, shop = start(fleet), fleet.guests["shop"]
+    fleet.later(130, lambda _tx: shop.broken_by.add(("pkg07", 2)))  # after both tries
+    fleet.run()
+    target = fleet.targets(rollout)["shop"]
+    assert (target.state, len(shop.tries), len(shop.rollbacks)) == ("failed", 2, 2)
+    assert [reason.code for reason in target.verdict.reasons] == ["rolled_back", "rolled_back_first"]
+    assert "are installed" not in " ".join(target.verdict.lines())
+
+
 def test_a_guest_that_is_still_reported_as_stopped_by_its_rollback_is_waited_for(
     database: Database, now: datetime
 ) -> None:
