@@ -44,6 +44,15 @@ def describe() -> str:
     )
 
 
+def explain_mode(path: str) -> str:
+    """Say why a target has refused a file for its mode, and what the node's owner can do."""
+    return (
+        f"{path} is not read: outside /var/log, a log or configuration is read only if every user may read it. The "
+        f"node's owner can run 'nanny-agent allow {_allowable(path.rpartition('/')[0])}' on the node; a file there is "
+        "then read if its group may read it or its name ends in .log."
+    )
+
+
 def guests_in(text: str) -> set[int]:
     """Return the guests that a path, volume name or task ID refers to."""
     return {int(vmid) for vmid in _GUEST.findall(text)}
@@ -106,7 +115,10 @@ def _check_content(word: Word, guest: int | None, folders: Sequence[str]) -> Non
 
 def _folder_for(word: Word) -> str:
     """Return a folder with which a policy would allow a path, or a placeholder if there is none."""
-    folder = word.text.rstrip("/") if word.type == "TREE" else word.text.rpartition("/")[0]
+    return _allowable(word.text.rstrip("/") if word.type == "TREE" else word.text.rpartition("/")[0])
+
+
+def _allowable(folder: str) -> str:
     return folder if FOLDER.fullmatch(folder) else "FOLDER"
 
 

@@ -71,7 +71,7 @@ class Batch:
         return results
 
     def _result(self, pipeline: Pipeline, body: bytes, seconds: float) -> CommandResult:
-        note = re.compile(rb"\n%b (exit(?= \d{1,3}$)|missing|refused) (.*)\n?" % self.mark.encode())
+        note = re.compile(rb"\n%b (exit(?= \d{1,3}$)|missing|refused|private) (.*)\n?" % self.mark.encode())
         notes = {name.decode(): value.decode("utf-8", "replace") for name, value in note.findall(body)}
         output = note.sub(b"", body).replace(b"\2", b"\0")
         text = masked(_PRIVATE_KEY.sub(b"[private key]\n", output[: pipeline.max_bytes]))
@@ -86,6 +86,8 @@ class Batch:
         if "refused" in notes:
             error = f"{notes['refused'][:200]} is not read: {_REFUSED}"
             return replace(result, status="refused", exit_code=126, error=error)
+        if "private" in notes:
+            return replace(result, status="refused", exit_code=126, error=paths.explain_mode(notes["private"][:200]))
         if "missing" in notes:
             error = f"{notes['missing'][:60]} is not installed."
             if output and any(stage.operator in {";", "&&", "||"} for stage in pipeline.stages):

@@ -7,7 +7,7 @@
 # $MARK.
 set -f
 
-# Succeed if the content of a file may be read.
+# Succeed if the content of a file may be read. Return 2 if only a mode forbids that; $real is then the file.
 may_read() {
   case $1 in */../* | *"$US"* | *"$NL"*) return 1 ;; esac
   is_secret "$1" && return 1
@@ -31,8 +31,11 @@ may_read() {
     [ -n "$(find "$real" -perm -040 -o -perm -004)" ] && ! grep -q 'PRIVATE KEY-' "$real"
     return
   fi
-  is_public "$real" && [ -n "$(find "$real" -perm -004)" ] || return 1
-  case $real in *.log) ;; *) is_reachable "$real" && ! grep -q 'PRIVATE KEY-' "$real" ;; esac
+  is_public "$real" || return 1
+  [ -n "$(find "$real" -perm -004)" ] || return 2
+  case $real in *.log) return 0 ;; esac
+  is_reachable "$real" || return 2
+  ! grep -q 'PRIVATE KEY-' "$real"
 }
 
 # Succeed if every user may enter the directories above a file.
@@ -44,7 +47,7 @@ is_reachable() {
 }
 
 refuse() {
-  printf '\n%s refused %s\n' "$MARK" "$1" >&2
+  printf '\n%s %s %s\n' "$MARK" "${2:-refused}" "$1" >&2
   exit 126
 }
 
@@ -56,14 +59,34 @@ collect_opened() {
 
 # Add a file that a wildcard or a search has found to $found.
 collect() {
-  if may_read "$1"; then found=$found$1$US; else printf '%s: skipped, may hold secrets\n' "$1" >&2; fi
+  may_read "$1"
+  case $? in
+    0) found=$found$1$US ;;
+    2) skip "$1" 'not every user may read it; name it alone to learn what allows it' ;;
+    *) skip "$1" 'may hold secrets' ;;
+  esac
 }
 
+skip() {
+  printf '%s: skipped, %s\n' "$1" "$2" >&2
+}
+
+# Add the files below a directory, and those that its links lead to; say where the search does not go.
 collect_tree() {
   [ -d "$1" ] || { collect "$1"; return; }
   IFS=$NL
   # shellcheck disable=SC2044 # split at newlines only, and names with one are left out
-  for file in $(find -H "$1" -xdev -type f ! -path "*$NL*"); do collect "$file"; done
+  for file in $(find -H "$1" -xdev \( -type f -o -type l \) ! -path "*$NL*"); do
+    if [ -f "$file" ]; then collect "$file"
+    elif [ -d "$file" ]; then skip "$file" 'a link to a directory; name it to search it'
+    else skip "$file" 'a link that leads to no regular file'
+    fi
+  done
+  top=$(readlink -f "$1")
+  while IFS=' ' read -r _ point _; do
+    case $point in *\\*) point=$(printf %b "$point") ;; esac
+    case $point in "$top"/*) [ -f "$point" ] || skip "$point" 'a mount point; name it to search it' ;; esac
+  done </proc/mounts
   IFS=$US
 }
 
@@ -99,8 +122,8 @@ run_stage() {
       mounts) responding_mounts ;;
       names) set +f; set -- "$@" $text; set -f ;;
       file)
-        may_read "$text" || refuse "$text"
-        found=$text ;;
+        may_read "$text"
+        case $? in 0) found=$text ;; 2) refuse "$real" private ;; *) refuse "$text" ;; esac ;;
       open) collect_opened "$text" ;;
       opens) set +f; for path in $text; do set -f; collect_opened "$path"; done ;;
       tree) collect_tree "$text" ;;

@@ -49,6 +49,37 @@ def test_nothing_leads_out_of_a_folder_and_its_secrets_stay(tmp_path_factory: py
     assert run_step(request, path=os.defpath).command_results[0].status == "refused"
 
 
+def test_a_search_reads_links_to_files_and_names_what_it_skips(tmp_path_factory: pytest.TempPathFactory) -> None:
+    app = tmp_path_factory.mktemp("links").resolve()
+    (app / "enabled").mkdir()
+    (app / "front").write_text("listen 81;\n")
+    (app / "front").chmod(0o644)
+    for name, destination in {"front": "../front", "up": "..", "gone": "../none"}.items():
+        (app / "enabled" / name).symlink_to(destination)
+    request = replace(step(f"grep -R listen {app}/enabled 2>/dev/null"), folders=(str(app),))
+    assert sorted(run_step(request, path=os.defpath).command_results[0].output.splitlines()) == [
+        f"{app}/enabled/front:listen 81;",
+        f"{app}/enabled/gone: skipped, a link that leads to no regular file",
+        f"{app}/enabled/up: skipped, a link to a directory; name it to search it",
+    ]
+
+
+def test_a_log_that_not_all_may_read_is_read_once_its_folder_is_allowed(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> None:
+    app = tmp_path_factory.mktemp("logs").resolve()
+    (app / "app.log").write_text("failed\n")
+    (app / "app.log").chmod(0o640)
+    request = step(f"cat {app}/app.log", f"cat {app}/*.log")
+    named, matched = run_step(request, path=os.defpath).command_results
+    assert (named.status, named.output) == ("refused", "")
+    assert "only if every user may read it" in named.error
+    assert f"'nanny-agent allow {app}'" in named.error
+    assert "app.log: skipped, not every user may read it" in matched.output
+    allowed = run_step(replace(request, folders=(str(app),)), path=os.defpath).command_results
+    assert [result.output for result in allowed] == ["failed\n"] * 2
+
+
 @pytest.mark.parametrize("folder", ["/", "opt", "/opt/*", "/opt/../etc", "/opt/a b", "/etc", "/proc/1", "/root/app"])
 def test_a_policy_names_only_plain_folders_of_applications(tmp_path: Path, folder: str) -> None:
     (tmp_path / "policy.toml").write_text(f'folders = ["/opt/App/", "{folder}"]')
