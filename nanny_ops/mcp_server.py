@@ -44,8 +44,9 @@ PROMPTS = {
         "target",
         (
             "Find out what is wrong with {}. If you have the tool investigate, begin with it, and check your theory "
-            "with run_diagnostics; only a token with the scope investigate has these two. Also use "
-            "investigation_status, fleet_health, metric_anomalies, recent_events and runbook_search."
+            "with run_diagnostics. These two usually suffice; call others only for a question that they leave open. "
+            "Without them (the token lacks the scope investigate), use investigation_status, fleet_health, "
+            "metric_anomalies, recent_events and runbook_search."
         ),
     ),
     "plan_patch_window": (

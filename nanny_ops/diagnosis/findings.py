@@ -10,6 +10,7 @@ from nanny_ops.diagnosis.measure import Values, printable
 from nanny_ops.diagnosis.probes import PROBES
 from nanny_ops.diagnosis.verdict import Verdict
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep, StepResults, TimelineEntry
+from nanny_ops.protocol.logic.opinion import NO_CAUSE, NO_CHECKS
 from nanny_ops.protocol.logic.timeline import LACKING, LEAD, LEAD_PLAN, with_timeline
 
 MAX_CAUSES = 6
@@ -106,7 +107,7 @@ class Findings:
         reasons = Counter(reason for _, reason in self.gaps).most_common(1)
         reason = printable(reasons[0][0]) if reasons else "no rule applies"
         if skipped > 2 * checked or not checked:
-            message = _sentence(f"Most checks could not run: {reason}")
+            message = _sentence(f"{NO_CHECKS}: {reason}")
             return Diagnosis(
                 root_cause=message,
                 partial=message,
@@ -115,7 +116,7 @@ class Findings:
             )
         harmless = [verdict.to_cause() for verdict in self.verdicts if verdict.rule.harmless and verdict.margin >= 0]
         leads = [self._as_lead(verdict) for verdict in self._leads()[:MAX_EXAMPLES]]
-        sentences = ["No cause found"]
+        sentences = [NO_CAUSE]
         if skipped > checked:
             sentences.append(f"Many checks could not run: {reason}")
         sentences += [*(cause.title for cause in harmless), "That does not show that the application works"]

@@ -96,7 +96,7 @@ def require_scope(person: Person) -> None:
     if not has_scope(person):
         raise Forbidden(
             f"This needs a token with the scope {SCOPE}, which neither a session nor another scope includes. An "
-            f"operator can create one: nanny-ops token add assistant --scope read --scope {SCOPE}"
+            f"operator can create one: nanny-ops token add --name assistant --scope read --scope {SCOPE}"
         )
 
 

@@ -2,6 +2,8 @@
 
 from nanny_ops.protocol.diagnosis import MODEL_RULE, Cause, Diagnosis
 
+#: How the answer of the rules begins if they have no cause.
+NO_CAUSE, NO_CHECKS = "No cause found", "Most checks could not run"
 UNSUPPORTED = "None of its evidence was found in the outputs."
 #: Heads the quotes of a model that are in nothing that it was sent.
 UNVERIFIED = "Not found in the outputs"
@@ -35,6 +37,16 @@ def statement(diagnosis: Diagnosis) -> str:
         return ""
     mark = "A model says:" if opinion in diagnosis.causes else "A model finds no cause:"
     return " ".join([mark, sentence(opinion.title), *([] if opinion.evidence else [UNSUPPORTED])])
+
+
+def confidence_note(diagnosis: Diagnosis) -> str:
+    """Return the confidence in brackets after a space; empty if the answer names no cause that it could refer to."""
+    # The diagnoses of earlier versions name their cause only in the text.
+    is_open = not diagnosis.causes and diagnosis.root_cause.startswith((NO_CAUSE, NO_CHECKS))
+    first = leading(diagnosis)
+    if is_open or (first is not None and first not in diagnosis.causes):
+        return ""
+    return f" ({diagnosis.confidence.lower()} confidence)"
 
 
 def remark(diagnosis: Diagnosis, cause: Cause) -> str:

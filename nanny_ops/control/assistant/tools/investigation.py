@@ -20,7 +20,7 @@ from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis
 from nanny_ops.protocol.investigation import MAX_ISSUE, MIN_ISSUE, InvestigationRequest
-from nanny_ops.protocol.logic.opinion import in_order, remark, statement
+from nanny_ops.protocol.logic.opinion import confidence_note, in_order, remark, statement
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED
 from nanny_ops.protocol.text.clock import EPOCH
@@ -81,9 +81,7 @@ def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
     rows: list[dict[str, Any]] = []
     evidence: dict[str, Any] = {}
     if diagnosis:
-        summary = (
-            f"{name} has ended ({diagnosis.confidence.lower()} confidence). {diagnosis.root_cause} {diagnosis.partial}"
-        )
+        summary = f"{name} has ended{confidence_note(diagnosis)}. {diagnosis.root_cause} {diagnosis.partial}"
         summary = f"{summary.strip()}\n\n{diagnosis.resolution_plan}"
         if leads := [lead.title for lead in diagnosis.leads if lead.title not in diagnosis.root_cause]:
             summary += "\n\nFurther leads, possibly intended or unrelated:\n" + "\n".join(leads)
