@@ -9,7 +9,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
 from nanny_ops.control.patching.failure import next_steps
-from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.reports import arrears, images, results
 from nanny_ops.control.reports.held_back import HeldItems
@@ -150,8 +149,6 @@ def _warnings(tx: Tx, item: ReportTarget, chosen: Held, days: int) -> Iterator[R
         elif reason.code == "security_updates_left" and chosen.overdue:
             lines.append(f"Held back for more than {counted(days, 'day')}: {first_of(chosen.overdue, NAMED)}.")
             advice = "Check whether the hold is still needed."
-        elif reason.code in SEARCHED and (patch := order_store.find(tx, item.order_id)):
-            lines += explanation.lines(tx, patch.request_as(PatchSpec).follows)
         yield replace(item_of(item, *lines), status=_DUTIES.get(reason.code, reason.entry.words), advice=advice)
 
 

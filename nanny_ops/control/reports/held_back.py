@@ -120,8 +120,11 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     search, versions = own.search, [(item.name, item.version) for item in held]
     lines, advice = [], ""
     blamed = [version for version in versions if version in search.blamed]
-    if guilty := [version for version in blamed if version in own.guilty]:
-        lines.append(held_versions.proof(guilty))
+    guilty = [version for version in blamed if version in own.guilty]
+    if on_guest := [version for version in guilty if version not in own.guilty_on_clone]:
+        lines.append(held_versions.proof(on_guest, broke_clone=False))
+    if on_clone := [version for version in guilty if version in own.guilty_on_clone]:
+        lines.append(held_versions.proof(on_clone, broke_clone=True))
     if suspected := [version for version in blamed if version not in guilty]:
         lines.append(f"Suspected of having broken it: {held_versions.describe(suspected)}.")
     if guessed := [version for version in versions if version not in search.blamed]:

@@ -27,8 +27,8 @@ from nanny_ops.control.rollouts import after_failure, window
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run
-from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import FIRST, Target
+from nanny_ops.control.rollouts.store import availability_store, rollout_store
+from nanny_ops.control.rollouts.store.rollout_store import FIRST, SECOND_PATCH, Target
 from nanny_ops.control.rollouts.verification import PROOF
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import CLONE_ONLY
@@ -80,15 +80,29 @@ def begin(run: Run, target: Target) -> dict[str, Any] | None:
 
 def is_open(run: Run, target: Target) -> bool:
     """Return whether the search has taken a target over, and its second patch has not begun."""
-    if FIRST_PATCH not in target.orders or target.state not in {"pending", "running"}:
+    if FIRST_PATCH not in target.orders or SECOND_PATCH in target.orders or target.state not in {"pending", "running"}:
         return False
     last = order_store.find(run.tx, target.orders["patch"]) if "patch" in target.orders else None
     return last is None or last.request_as(PatchSpec).clone_only or (last.started_at is None and last.result is None)
 
 
-def needs_no_room(run: Run, target: Target) -> bool:
+def is_trying(run: Run, target: Target) -> bool:
     """Return whether a target's present or next order is a try, which takes no place of its ring's concurrency."""
     return is_open(run, target) and bool(_history(run, target).search.next_try)
+
+
+def wait_reason(run: Run, target: Target, machine: Candidate) -> str:
+    """Return why a try or a rehearsed patch waits for its node; empty if it does not.
+
+    A node runs one rehearsal at a time. An order that waits there has begun, so the end of the window cannot stop it.
+    """
+    is_try = is_trying(run, target)
+    is_rehearsed = target.step == "patch" and run.request.policy.rehearse and run.request.policy.mode == "apply"
+    if machine.agent is None or not (is_try or is_rehearsed):
+        return ""
+    if availability_store.has_rehearsal(run.tx, machine.agent.id, only_tries=not is_try):
+        return f"Another rehearsal is in progress on {machine.node}."
+    return ""
 
 
 def obstacle(run: Run, target: Target, needs: timedelta) -> str:
@@ -137,6 +151,19 @@ def next_order(run: Run, target: Target, machine: Candidate, child: StoredOrder)
     return replace(child, request=child.request | terms | limits | _limit(run, first, search.tries.passed))
 
 
+def second_patch(run: Run, target: Target) -> StoredOrder | None:
+    """Return the patch that has followed a target's search, if the target is to be patched once more."""
+    if target.step != "patch" or FIRST_PATCH not in target.orders or is_open(run, target):
+        return None
+    return order_store.find(run.tx, target.orders.get(SECOND_PATCH, target.orders["patch"]))
+
+
+def in_place_of(second: StoredOrder, child: StoredOrder) -> StoredOrder:
+    """Return a patch with what the search has given to the ``second`` one, which it repeats."""
+    terms = {name: second.request[name] for name in ("follows", "guilty", "limit") if name in second.request}
+    return replace(child, request=child.request | terms)
+
+
 def record(run: Run, target: Target, order: StoredOrder) -> None:
     """Narrow the search by a try that has ended."""
     own = _history(run, target)
@@ -157,6 +184,9 @@ def _can_bear(run: Run) -> bool:
     is_canary = run.progress.ring == 0 and len(run.progress.rings) > 1
     if is_canary or run.ring_counts()["failed"] <= rollout_ring.bearable(run.ring):
         return True
+    counts = rollout_store.counts(run.tx, run.order.id)
+    if any(ring > run.progress.ring for ring in counts):
+        return False
     waiting = rollout_store.in_state(run.tx, run.progress, "pending")
     return not any(target.step == "patch" and FIRST_PATCH not in target.orders for target in waiting)
 

@@ -138,11 +138,13 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
     run.progress.window_end = current.end
     blocked, room = "", _room(run, running) if ready else 0
     # Patched targets go first, so that no reboot waits for the rest of the ring; those that were locked go last.
-    for target in sorted(ready, key=lambda target: (target.step == "patch", lock.is_waiting(target))):
-        is_aside = clone_search.needs_no_room(run, target)
+    # A try comes after the patches, since a rehearsed one would have to wait for it.
+    tries = {target.position for target in ready if clone_search.is_trying(run, target)}
+    for target in sorted(ready, key=lambda one: (one.step == "patch", lock.is_waiting(one), one.position in tries)):
+        is_aside = target.position in tries
         if running >= room and not is_aside:
             continue
-        if (latest := current.end - rollout_target.needs(target)) <= run.now:
+        if (latest := current.end - rollout_target.order_needs(run, target)) <= run.now:
             _miss_if_too_long(run, target, current, following)
             continue
         _begin(run)
@@ -165,7 +167,7 @@ def _room(run: Run, running: int) -> int:
     if not (running and (run.request.compares_services or run.ring.searched)):
         return limit
     targets = rollout_store.in_state(run.tx, run.progress, "running")
-    aside = sum(clone_search.needs_no_room(run, target) for target in targets)
+    aside = sum(clone_search.is_trying(run, target) for target in targets)
     if not run.request.compares_services:
         return limit + aside
     return limit + aside + watched.excused(run.tx, [target.orders[target.step] for target in targets], limit)

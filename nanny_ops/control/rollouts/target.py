@@ -64,6 +64,11 @@ def needs(target: Target) -> timedelta:
     return timedelta(seconds=seconds[target.step])
 
 
+def order_needs(run: Run, target: Target) -> timedelta:
+    """Return the time that a target's next order needs, which may be a try on a clone."""
+    return max(needs(target), clone_search.TRY) if clone_search.is_trying(run, target) else needs(target)
+
+
 def collect(run: Run) -> list[tuple[Target, StoredOrder]]:
     """Collect the results of ended orders; return the targets whose orders are open."""
     apply_late_results(run)
@@ -180,7 +185,7 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
         return found
     if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
         return Obstacle("fault", f"No agent is online on {machine.node}.")
-    reason = version_limit.wait_reason(run, target)
+    reason = version_limit.wait_reason(run, target) or clone_search.wait_reason(run, target, machine)
     return Obstacle("busy", reason) if reason else None
 
 
@@ -219,7 +224,7 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
     bound = (request.approvers or request.plan_hash) and request.policy.mode == "apply" and not request.policy.script_id
     if bound and target.step == "patch":
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
-    is_check = False
+    is_check, second = False, clone_search.second_patch(run, target)
     if clone_search.is_open(run, target):
         child = clone_search.next_order(run, target, machine, child)
         if not child.request_as(PatchSpec).clone_only:
@@ -239,9 +244,10 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
         child = replace(child, request=child.request | {"verifies": target.orders["patch"]})
     elif target.step == "probe" and child.kind == "patch" and (units := _boot_probes(run, target)):
         child = replace(child, request=child.request | {"probes": [*child.request.get("probes", []), *units]})
+    child = clone_search.in_place_of(second, child) if second and not is_check else child
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
     expires_at = min(latest, run.now + timedelta(seconds=request.wait_seconds))
-    spec = child.request | {"estimate_seconds": int(needs(target).total_seconds())}
+    spec = child.request | {"estimate_seconds": int(order_needs(run, target).total_seconds())}
     child = replace(child, parent_id=run.order.id, expires_at=expires_at, request=spec)
     if target.step == "probe" or is_check:
         lifecycle.create(run.tx, child)
@@ -249,6 +255,7 @@ def _place(run: Run, target: Target, machine: Candidate, latest: datetime) -> No
         child = order_service.place_step(run.tx, child, "/".join(target.place), run.now)
     earlier = {step: key for step, key in target.orders.items() if step != rollout_store.RECHECK}  # of before a retry
     placed = earlier | {target.step: child.id} | ({version_limit.CHECK: child.id} if is_check else {})
+    placed = {rollout_store.SECOND_PATCH: second.id} | placed if second else placed  # the CLI shows the last one
     since = target.waiting_since if lock.is_waiting(target) else None  # the order may meet the lock again
     update(run, target, state="running", node=machine.node, reason="", orders=placed, waiting_since=since)
 

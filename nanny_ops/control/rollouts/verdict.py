@@ -11,7 +11,7 @@ from nanny_ops.control.patching.failure import held_versions, next_steps
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import FIRST, Target
+from nanny_ops.control.rollouts.store.rollout_store import FIRST, SECOND_PATCH, Target
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -79,14 +79,16 @@ def _of_first_patch(tx: Tx, target: Target, *, has_passed: bool) -> VerdictReaso
     orders = {key.removeprefix(FIRST): value for key, value in target.orders.items() if key.startswith(FIRST)}
     if not orders or target.state in {"pending", "running"}:
         return None
-    second = order_store.find(tx, target.orders.get("patch", ""))
+    last = order_store.find(tx, target.orders.get("patch", ""))
+    second = order_store.find(tx, target.orders[SECOND_PATCH]) if SECOND_PATCH in target.orders else last
     if second is None or not (guilty := second.request_as(PatchSpec).guilty):
         return None
     facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if "rollback" in orders else Facts()
     first = patch_verdict.judge_target(tx, target.team_id, orders, facts)
-    lines = [*next_steps.without_suspect(first).headlines()[1:], held_versions.proof(guilty)]
-    if has_passed and (count := second.result_as(PatchSummary).package_count):
+    broke_clone = bool(first.reason(Outcome.REHEARSAL_FAILED))
+    lines = [*next_steps.without_suspect(first).headlines()[1:], held_versions.proof(guilty, broke_clone=broke_clone)]
+    if has_passed and last is not None and (count := last.result_as(PatchSummary).package_count):
         installed = counted(count, "other update is", "other updates are")
         lines.append(f"It is held back until there is a newer version, and the {installed} installed.")
-    code = "clone_broke_first" if first.reason(Outcome.REHEARSAL_FAILED) else "rolled_back_first"
+    code = "clone_broke_first" if broke_clone else "rolled_back_first"
     return VerdictReason(code=code, detail=" ".join(lines))

@@ -62,6 +62,8 @@ class FailureHistory:
     released: list[Version] = field(default_factory=list)
     #: The suspects that clones have proven guilty.
     guilty: list[Version] = field(default_factory=list)
+    #: Those of them that have broken only a rehearsal, and never the target.
+    guilty_on_clone: list[Version] = field(default_factory=list)
     #: The history before the last patch, which is judged again after a reboot or a late result.
     before: "FailureHistory | None" = None
 
@@ -190,7 +192,8 @@ def record_tries(tx: Tx, place: Place, search: Search) -> None:
         own = of(status)
         earlier = [one for one in own.guilty if not search.tries or one not in search.tries.versions]
         guilty = [*earlier, *(search.tries.guilty if search.tries else ())]
-        _put(tx, status, replace(own, search=search, guilty=guilty))
+        on_clone = [one for one in guilty if (one in own.guilty_on_clone if one in earlier else own.broke_clone)]
+        _put(tx, status, replace(own, search=search, guilty=guilty, guilty_on_clone=on_clone))
 
 
 def repaired(tx: Tx, place: Place) -> None:

@@ -57,13 +57,18 @@ class HeldBack:
 
 def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
     """Return the predicate of a sentence on a version, and the targets that it has or may have broken."""
-    if names := [item.name for item in broken if version in item.guilty]:
+    proven = [item for item in broken if version in item.guilty]
+    if names := [item.name for item in proven if version not in item.guilty_on_clone]:
         return f"is proven on a clone to have broken {join_names(names)}"
+    if proven:
+        return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network"
     return f"is suspected of having broken {join_names([item.name for item in broken])}"
 
 
-def proof(guilty: Iterable[Version]) -> str:
-    """Return the sentence on the versions that clones have proven guilty."""
+def proof(guilty: Iterable[Version], *, broke_clone: bool) -> str:
+    """Return the sentence on the versions that clones have proven guilty; with ``broke_clone`` only a clone broke."""
+    if broke_clone:
+        return f"The update to {describe(guilty)} breaks a clone, which has no network."
     return f"The cause is {describe(guilty)}, proven on a clone."
 
 

@@ -52,13 +52,15 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     found: list[str] = []
     spec = patch.request_as(PatchSpec)
     if verdict.breakage is None and spec.follows:
-        return [f"This patch follows {spec.follows}, which had failed.", held_versions.proof(spec.guilty)]
+        first = order_store.find(tx, spec.follows)
+        proof = held_versions.proof(spec.guilty, broke_clone=bool(first and first.outcome == Outcome.REHEARSAL_FAILED))
+        return [f"This patch follows {spec.follows}, which had failed.", proof]
     # No package of an upgrade can be held back.
     if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or spec.clone_only:
         return found
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     if guilty := _guilty(tx, patch):
-        found.append(held_versions.proof(guilty))
+        found.append(held_versions.proof(guilty, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED))
     elif not verdict.breakage.package and ranking.versions:
         if ranking.count == len(ranking.versions) > MAX_NAMED:
             found.append(f"Suspect: none stands out among its {counted(ranking.count, 'update')}.")

@@ -15,6 +15,7 @@ from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary, cached_summaries
 from nanny_ops.control.rollouts.store.rollout_store import IS_OPEN, TARGETS, Target
+from nanny_ops.protocol.operation import OPEN
 
 #: Stands for the kind of an upgrade that has failed, and waits for a repair.
 REPAIR = "repair"
@@ -45,6 +46,11 @@ _HELD = (
     .add_columns(operations.c.request[("repair_wait", "until")].as_string().label("repair_until"))
     .join(agents, agents.c.id == operations.c.agent_id)
     .where(operations.c.held_until > bindparam("now"))
+)
+_REHEARSED = select(operations.c.request["clone_only"].as_boolean(), operations.c.request["mode"].as_string()).where(
+    operations.c.agent_id == bindparam("agent"),
+    operations.c.status.in_(OPEN),
+    operations.c.request["rehearse"].as_boolean(),
 )
 #: Probes that a stopped rollout will not make must not hold up others.
 _WORKING = rollout_targets.c.operation_id.in_(
@@ -140,6 +146,12 @@ def targets_in_change(tx: Tx, team_id: str, now: datetime) -> dict[tuple[str, st
         for row in tx.connection.execute(_HELD, {"now": now})
         if row.team_id == team_id and row.mode != "dry-run"
     }
+
+
+def has_rehearsal(tx: Tx, agent_id: str, *, only_tries: bool) -> bool:
+    """Return whether an agent has an open try on a clone or, without ``only_tries``, an open rehearsed patch."""
+    rows = tx.connection.execute(_REHEARSED, {"agent": agent_id}).all()
+    return any(is_try or (mode == "apply" and not only_tries) for is_try, mode in rows)
 
 
 def busy_in_rollouts(tx: Tx, team_id: str) -> list[Target]:

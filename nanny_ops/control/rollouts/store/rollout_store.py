@@ -21,6 +21,8 @@ from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 RECHECK = "recheck"
 #: What the keys of the orders of its failed patch begin with, once the search on clones has taken a target over.
 FIRST = "first_"
+#: The key of the patch that has followed that search, once it is ordered again, after a lock or by a retry.
+SECOND_PATCH = "second_patch"
 #: ``no_window``: it waits, and no further window is planned.
 ReasonCode = Literal["no_window"]
 

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from itertools import combinations
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -18,6 +19,7 @@ from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.agents.feature import ANNOUNCED, CLONE_ONLY
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import ServiceChange, Watch
 from nanny_ops.protocol.rollout import RolloutAction
 from nanny_ops.protocol.text.clock import SECOND, stamp
@@ -122,8 +124,13 @@ def test_the_other_guests_follow_the_canary_and_get_its_innocent_suspect_but_not
 def test_a_schedule_that_rehearses_finds_the_cause_without_any_rollback(database: Database, now: datetime) -> None:
     fleet = broken_by_shop(database, now, scapegoat="pkg03")
     fleet.schedule(policy={"rehearse": True})
-    assert "Its first patch of this run broke a clone." in fleet.night()
+    text = fleet.night()
+    assert "Its first patch of this run broke a clone." in text
     assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
+    assert holds(fleet) == {"shop": "It breaks a clone of shop, which has no network."}
+    for said in (text, *(advice(fleet, job) for job in patches(fleet)), fleet.night()):
+        assert "The update to shop 2 breaks a clone, which has no network." in said
+        assert "proven" not in said
 
 
 @pytest.mark.parametrize(
@@ -258,6 +265,67 @@ def test_a_rollback_uses_up_the_error_budget_also_if_its_cause_is_proven(databas
     fleet.machines["wiki"].seconds = 600
     fleet.run()
     assert (fleet.get(rollout).state, fleet.begun(), fleet.guests["wiki"].tries) == ("halted", ["shop", "wiki"], [])
+
+
+def test_a_middle_ring_beyond_its_error_budget_halts_without_a_search(database: Database, now: datetime) -> None:
+    fleet = broken_by_shop(database, now, "wiki", "mail")
+    rollout = start(fleet, rings=[{"names": ["wiki"]}, {"names": ["shop"]}], versions="newest")
+    fleet.run()
+    assert (fleet.get(rollout).state, fleet.begun(), fleet.guests["shop"].tries) == ("halted", ["wiki", "shop"], [])
+
+
+@pytest.mark.parametrize("rehearse", [False, True])
+def test_a_try_never_shares_its_node_with_another_rehearsal(database: Database, now: datetime, rehearse: bool) -> None:
+    fleet = PackagedFleet(database, now, dict.fromkeys("abcde", ALL))
+    fleet.allow_rehearsals()
+    fleet.publish(*INNOCENT)
+    fleet.publish("shop", breaks=("a", "c"))
+    fleet.machines["e"].seconds = 100
+    start(fleet, rings=[{"concurrency": 5, "max_failures": 5}], policy={"mode": "apply", "rehearse": rehearse})
+    fleet.run()
+    rehearsals = [job for job in fleet.jobs if job.order.request.get("rehearse")]
+    for one, other in combinations(rehearsals, 2):
+        if one.machine.node == other.machine.node and "dry-run" in {one.kind, other.kind}:
+            assert one.end <= other.start
+    assert fleet.pending() == {"a": ["shop"], "c": ["shop"]}
+
+
+def test_a_try_cannot_begin_in_the_last_ten_minutes_of_the_window(database: Database, now: datetime) -> None:
+    fleet = broken_by_shop(database, now)
+    fleet.start(policy={"mode": "apply", "only": ["pkg00"]})  # its patches are known to be quick from then on
+    fleet.run(600)
+    end = fleet.now + (1800 + 900) * SECOND
+    start(fleet, reboot="never", until=stamp(end))
+    fleet.run()
+    tries = [job.order for job in fleet.jobs if job.order.request.get("clone_only")]
+    assert {(order.spec.estimate_seconds, order.expires_at) for order in tries} == {(600, end - 600 * SECOND)}
+
+
+@pytest.mark.parametrize("is_locked", [True, False], ids=["lock", "retry"])
+def test_a_second_patch_that_is_repeated_keeps_its_limit_and_the_rollback_in_the_verdict(
+    database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch, is_locked: bool
+) -> None:
+    fleet = broken_by_shop(database, now)
+    usual = fleet._result
+
+    def result(job: Job) -> ResultMetadata:
+        if job.kind != "apply" or len(patches(fleet)) != 2:
+            return usual(job)
+        outcome, reason = ("blocked", "CT 100 is locked (backup)") if is_locked else ("unprotected", "No space.")
+        return ResultMetadata(operation_id=job.order.id, success=False, outcome=outcome, reason=reason, claim="c")
+
+    monkeypatch.setattr(fleet, "_result", result)
+    rollout = start(fleet)
+    fleet.run()
+    if not is_locked:
+        fleet.act(rollout, "retry")
+        fleet.run()
+    _, second, third = (job.order.request for job in patches(fleet))
+    assert all(third.get(name) == second[name] for name in ("follows", "guilty", "limit"))
+    target = fleet.targets(rollout)["shop"]
+    assert (target.state, fleet.pending()) == ("succeeded", {"shop": ["shop"]})
+    assert target.verdict.reason("rolled_back_first")
+    assert "the 20 other updates are installed" in " ".join(target.verdict.lines())
 
 
 def test_a_failure_after_the_reboot_is_searched_too(database: Database, now: datetime) -> None:
