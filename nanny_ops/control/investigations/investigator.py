@@ -33,6 +33,7 @@ from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, StepResults
 from nanny_ops.protocol.investigation import TokenUsage
 from nanny_ops.protocol.logic.opinion import leading
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.logic.timeline import LACKING
 from nanny_ops.protocol.operation import ENDED, Ack, Outcome, Status
 
 #: How long after the time limit the results of the last step are awaited; a trace takes up to a minute.
@@ -220,13 +221,16 @@ def _finish(
         "steps": len(transcript.steps),
         "tokens": transcript.tokens,
     }
+    # A cause rests on complete readings, so that the lack of another one does not make the answer worse.
+    lacks_readings = diagnosis.partial.startswith(LACKING)
+    is_whole = not diagnosis.partial or (lacks_readings and bool(diagnosis.causes))
     outcome = {
-        Status.COMPLETED: Outcome.PARTIAL if diagnosis.partial else Outcome.OK,
+        Status.COMPLETED: Outcome.OK if is_whole else Outcome.PARTIAL,
         Status.FAILED: Outcome.MODEL_FAILED,
         Status.EXPIRED: Outcome.TIMED_OUT,
     }[status]
     summary = diagnosis.partial or diagnosis.root_cause
-    if leading(diagnosis):
+    if leading(diagnosis) or lacks_readings:
         summary = f"{diagnosis.root_cause} {diagnosis.partial}"
     reason = plain(" ".join(summary.split()))[:REASON_CAP]
     return lifecycle.move(

@@ -37,6 +37,15 @@ async def test_rules_find_the_cause_or_nothing(site: Site) -> None:
     assert (await site.run()).diagnosis.causes == []
 
 
+@pytest.mark.parametrize(("full", "outcome"), [(True, "ok"), (False, "partial")])
+async def test_a_lost_reading_makes_only_a_result_without_a_cause_partial(site: Site, full: bool, outcome: str) -> None:
+    lost = {"status": "timeout", "exit_code": -1, "output": ""}
+    site.machine = lambda command: lost if command.startswith("systemctl") else machine_output(command, full=full)
+    ended = await site.run()
+    assert ended.diagnosis.partial
+    assert (ended.outcome, "/srv/data" in ended.reason) == (outcome, full)
+
+
 async def test_repeated_turns_and_restarts_get_the_same_answer(site: Site) -> None:
     key = site.place(vmid=100)
     answer = await site.turn(key)
