@@ -34,7 +34,7 @@ from nanny_ops.machine.interface.verbs import (
 from nanny_ops.protocol.diagnosis import StepResults
 
 #: Protocol version, which identifies a helper of another release.
-PROTOCOL = 7
+PROTOCOL = 8
 HEAD = struct.Struct(">I")
 #: Maximum bytes of a script, of a verb that may carry one, and of a reply that may list thousands of packages.
 SCRIPT_CAP, VERB_CAP, ANSWER_CAP = 2 * 1024 * 1024, 3 * 1024 * 1024, 16 * 1024 * 1024
