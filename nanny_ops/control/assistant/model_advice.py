@@ -123,7 +123,7 @@ class ModelAdvice:
         prompt = Prompt(ROLE + task, [ChatMessage(role="user", content=content)])
 
         def parse(text: str) -> T:
-            return read(map_texts(read_object(text), partial(placeholders.restore, secrets=False)))
+            return read(map_texts(read_object(text), placeholders.restore))
 
         try:
             await check_budgets(context.database, context.settings, context.clock(), self.tokens, prompt.tokens)

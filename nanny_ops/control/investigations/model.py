@@ -66,7 +66,7 @@ class ModelAdvisor:
         return await self._ask(transcript, prompt, placeholders, verdict)
 
     async def ask_once(self, order: StoredOrder, evidence: Mapping[str, Any], task: str) -> Decision:
-        """Return the diagnosis of evidence about any order's target, without its secrets. Raises as ``decide``."""
+        """Return the diagnosis of evidence about any order's target. Raises as ``decide``."""
         placeholders = await self.database.read(lambda tx: placeholders_for(tx, order, self.settings, evidence, []))
         prompt = await asyncio.to_thread(single_prompt, task, evidence, placeholders, self._budget)
         return await self._ask(Transcript(order), prompt, placeholders, NO_FINDINGS, once=True)
@@ -92,10 +92,9 @@ class ModelAdvisor:
         written = sum(completion.completion_tokens for completion in completions)
         usage = TokenUsage(prompt_tokens=read, completion_tokens=written, total_tokens=read + written)
         if isinstance(answer, Resolution):
-            answer = await asyncio.to_thread(_checked, answer, prompt, placeholders, secrets=not once)
+            answer = await asyncio.to_thread(_checked, answer, prompt, placeholders)
             return Decision(combine(verdict, answer), completions[-1].model, usage)
-        # A step goes back to the machine, where a secret could end up in an argument.
-        step = map_texts(to_builtins(answer), partial(placeholders.restore, secrets=False))
+        step = map_texts(to_builtins(answer), placeholders.restore)
         return Decision(convert(step, DiagnosticStep), completions[-1].model, usage)
 
     async def _valid_answer(
@@ -172,13 +171,10 @@ def _parse_resolution(text: str) -> Resolution:
     raise ValueError("no command can be run, so response_type must be resolution")
 
 
-def _checked(answer: Resolution, prompt: Prompt, placeholders: Placeholders, *, secrets: bool) -> Resolution:
-    """Return an answer with verified evidence and the hidden values; a secret that is only quoted stays hidden."""
+def _checked(answer: Resolution, prompt: Prompt, placeholders: Placeholders) -> Resolution:
+    """Return an answer with verified evidence, and with the hidden names and addresses."""
     answer = verified(answer, [item.content for item in prompt.messages if item.role == "user"], placeholders.hide)
-    restored = convert(map_texts(to_builtins(answer), partial(placeholders.restore, secrets=secrets)), Resolution)
-    evidence = [placeholders.restore(quote, secrets=False) for quote in answer.opinion.evidence]
-    unverified = [placeholders.restore(quote, secrets=False) for quote in answer.opinion.unverified]
-    return replace(restored, opinion=replace(restored.opinion, evidence=evidence, unverified=unverified))
+    return convert(map_texts(to_builtins(answer), placeholders.restore), Resolution)
 
 
 async def check_budgets(database: Database, settings: Settings, now: datetime, used: int, needed: int) -> None:

@@ -1,4 +1,4 @@
-"""Replace secrets, addresses and a site's names before a model sees them, and put them back in its answer."""
+"""Hide secrets, addresses and names of a site from a model, and put all but the secrets back in its answer."""
 
 import ipaddress
 import re
@@ -22,6 +22,10 @@ SECRETS = tuple(
         r"(?i)(?:password|identified by) +'([^'\n]{1,512})'",
         r"""(?i)(?:password|passwd|passphrase|secret|token)["']? ?[=:] ?["']([^"'\n]{1,512})["']""",
         r"(?i)(?:[_-](?:key|pass|pwd)|\b(?:pass|pwd|psk)|privatekey|presharedkey|credentials?) ?= ?([^\s\0]+)",
+        # Variables in YAML, constants of PHP, and elements of XML.
+        r"""(?m)^[ \t-]{0,40}["']?[A-Z0-9_]{0,64}_(?:KEY|KEY_BASE|PASS|PWD|SALT)["']?: +(\S[^\n]{0,512})""",
+        r"""(?i)define ?\( ?["']\w{0,64}(?:key|salt|pass|password|secret|token)["'] ?, ?["']([^"'\n]{1,512})""",
+        r"(?i)<\w{0,32}(?:key|password|secret|token)>([^<\n]{1,512})</",
         r"\b(?:mysql|mariadb)[\w-]{0,8}\b[^\n]{0,200}?[ \0]-p([^\s\0]+)",
         r"\b(?:sshpass -p ?|redis-cli\b[^\n]{0,200}? -a |curl\b[^\n]{0,200}? (?:-u|--user) )(\S+)",
     )
@@ -72,12 +76,10 @@ class Placeholders:
         text = IPV6.sub(self._hide_ipv6, IPV4.sub(self._hide_ipv4, text))
         return self._replace(self._names, "NAME", text)
 
-    def restore(self, text: str, *, secrets: bool = True) -> str:
-        """Return a text with the original values; without ``secrets`` their placeholders stay."""
+    def restore(self, text: str) -> str:
+        """Return a text with the original values. Secrets stay hidden: an answer goes into mails and commands."""
         values = {placeholder: value for value, placeholder in self._by_value.items()}
-        return PLACEHOLDER.sub(
-            lambda match: values.get(match[0], match[0]) if secrets or match[1] != "SECRET" else match[0], text
-        )
+        return PLACEHOLDER.sub(lambda match: match[0] if match[1] == "SECRET" else values.get(match[0], match[0]), text)
 
     def _hide_ipv4(self, match: re.Match[str]) -> str:
         before = match.string[max(match.start() - 16, 0) : match.start()]

@@ -8,6 +8,8 @@ SHAPES = [
     "app --db-password {}", "app\0--token\0{}", "SECRET_KEY={}", "DB_PASS={}", "ALTER ROLE a PASSWORD '{}'",
     "root:$6${}:19000", "eyJhbGciOiJI.{}.c2ln", "-----BEGIN RSA PRIVATE" + " KEY-----\n{}", "redis-cli -h a -a {}",
     "sshpass -p {} ssh a", "curl -u me:{} a", "PrivateKey = {}", "ghp_{}", '"password": "two {}"',
+    "    environment:\n      DB_PASS: {}", "  APP_KEY: base64:{}", 'define("DB_PASSWORD", "{}");',
+    "define( 'AUTH_KEY', 'a {}' );", "<ApiKey>{}</ApiKey>",
 ]  # fmt: skip
 
 
@@ -55,7 +57,7 @@ def test_off_hides_only_secrets() -> None:
 def test_secrets_are_put_back_only_on_request() -> None:
     placeholders = Placeholders([])
     hidden = placeholders.hide(f"sk-{SECRET}")
-    assert (placeholders.restore(hidden), placeholders.restore(hidden, secrets=False)) == (f"sk-{SECRET}", hidden)
+    assert placeholders.restore(hidden) == hidden == "__SECRET_1__"
 
 
 def test_ordinary_output_is_unchanged() -> None:
