@@ -105,11 +105,13 @@ def free_port() -> int:
 def wait_until_ready(url: str) -> None:
     """Ask until the control plane says that it is ready; SystemExit when it takes too long."""
     deadline = time.monotonic() + START
-    while time.monotonic() < deadline:
-        with contextlib.suppress(httpx.TransportError):
-            if httpx.get(f"{url}/health/ready", timeout=5).status_code == 200:
-                return
-        time.sleep(0.1)
+    # A client for each try would load the certificates each time, and take the CPU from the start that it awaits.
+    with httpx.Client(timeout=START) as client:
+        while time.monotonic() < deadline:
+            with contextlib.suppress(httpx.TransportError):
+                if client.get(f"{url}/health/ready").status_code == 200:
+                    return
+            time.sleep(0.1)
     raise SystemExit(f"the control plane was not ready after {START} s")
 
 

@@ -23,7 +23,7 @@ from benchmarks._diagnose.investigator import (
     by_relay,
     by_rules,
 )
-from benchmarks._diagnose.scenario import SCENARIOS, Scenario, grade, grade_first_cause, load_scenarios
+from benchmarks._diagnose.scenario import SCENARIOS, Scenario, grade, grade_first_cause, load_scenarios, with_folders
 from benchmarks._diagnose.site import image_of
 from benchmarks._diagnose.trial import Trial, replay_trial, run_trial
 from benchmarks._figures import Figure, show
@@ -148,6 +148,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--list", action="store_true", help="List the scenarios with their sets and faults.")
     parser.add_argument("--jobs", type=int, choices=range(1, 5), default=1, help="Scenarios at a time.")
     parser.add_argument("--no-profile", action="store_false", dest="profile", help="Know no last good state.")
+    parser.add_argument("--folders", nargs="+", metavar="FOLDER", help="Allow these folders in the node's policy.")
     parser.add_argument("--save", type=Path, metavar="FOLDER", help="Write each diagnosis and its command results.")
     parser.add_argument("--json", action="store_true", help="Print the figures as JSON.")
     way = parser.add_mutually_exclusive_group()
@@ -173,6 +174,8 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 0
     if options.model is True and not os.environ.get("NANNY_LLM_PROVIDER"):
         parser.error("--model needs a folder, or NANNY_LLM_PROVIDER and NANNY_LLM_MODEL; see docs/settings.md")
+    if options.folders:
+        selected = [with_folders(scenario, options.folders) for scenario in selected]
     trials = [_replay(scenario, options) for scenario in selected] if options.replay else _run(selected, options)
     return show(figures(trials, model=bool(options.model or options.mcp)), options.json)
 

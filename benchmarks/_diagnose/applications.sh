@@ -13,8 +13,9 @@ age() {
     local form file script=
     for form in %F %Y/%m/%d %d/%b/%Y; do script+="s|$(date +$form)|$(date -d '30 days ago' +$form)|g;"; done
     for file in /var/log/*.log /var/log/*/*.log; do
-        # In place, since servers hold these files open.
-        sed "$script" "$file" >/tmp/aged && cat /tmp/aged >"$file"
+        # In place, since servers hold these files open. A redirection asks to create the file, which a kernel with
+        # fs.protected_regular refuses in PostgreSQL's sticky folder.
+        sed "$script" "$file" >/tmp/aged && dd if=/tmp/aged of="$file" conv=nocreat status=none
     done
     rm /tmp/aged
     find /etc /opt /srv /usr/local /var/www /var/log/*.log /var/log/*/*.log -mtime -29 \

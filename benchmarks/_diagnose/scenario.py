@@ -1,6 +1,8 @@
 """Scenarios, and how a diagnosis is graded against their truth."""
 
+import json
 import re
+import shlex
 import tomllib
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -66,6 +68,14 @@ def load_scenarios(folder: Path = SCENARIOS) -> dict[str, Scenario]:
         for file in sorted(folder.glob("*.toml"))
         for name, fields in tomllib.loads(file.read_text()).items()
     }
+
+
+def with_folders(scenario: Scenario, folders: list[str]) -> Scenario:
+    """Return a scenario whose node has a policy that lets investigations read these folders."""
+    line = shlex.quote(f"folders = {json.dumps(folders)}")
+    return replace(
+        scenario, node=f"{scenario.node}\necho {line} | install -D -m 644 /dev/stdin /etc/nanny-ops/policy.toml"
+    )
 
 
 def grade(scenario: Scenario, diagnosis: Diagnosis) -> str:

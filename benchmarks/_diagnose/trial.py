@@ -47,7 +47,7 @@ def run_trial(scenario: Scenario, image: Path, investigator: Investigator = by_r
             started, load = time.monotonic(), os.getloadavg()[0]
             recording = investigate()
             seconds, pct_execs = time.monotonic() - started, node.take_pct_execs()
-    except (NannyError, httpx.HTTPError) as error:
+    except (NannyError, httpx.HTTPError, SystemExit) as error:  # the last is a control plane that has not started
         return Trial(scenario, "error", error=str(error))
     trial = Trial(scenario, "", seconds=seconds, pct_execs=pct_execs, results=recording.results, load=load)
     trial = replace(
