@@ -40,7 +40,8 @@ def describe() -> str:
     return (
         "Any path can be listed. Readable are /proc, /sys, /var/log and cron tables; if every user may read them, also "
         "/etc, /usr/lib, /usr/share, *.conf and *.log; and what is below readable_folders of the context, if it has "
-        "any. Nothing else in /opt, /srv, /var/www or /usr/local is, and never keys, .env or other files with secrets."
+        "any. Nothing else in /opt, /srv, /var/www or /usr/local is, and never keys, .env or other files with secrets. "
+        "If the cause may be in another folder, say that 'nanny-agent allow FOLDER' on the node makes it readable."
     )
 
 
