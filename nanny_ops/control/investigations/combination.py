@@ -10,6 +10,8 @@ from nanny_ops.protocol.logic.timeline import LEAD, plan_of, with_timeline
 
 #: Causes or leads of the rules that ``root_cause`` names after a model's answer.
 MAX_NAMED = 3
+#: What stands before a lead that a model has confirmed without finding its cause.
+CONFIRMED = "It confirms:"
 #: What the rules have found where none was applied.
 NO_FINDINGS = Diagnosis(root_cause="", resolution_plan="", confidence="Low")
 
@@ -81,7 +83,7 @@ def _remaining(both: Diagnosis) -> list[str]:
     if both.causes:
         return [f"The rules found: {sentence(cause.title)}" for cause in causes[:MAX_NAMED]]
     leads = [lead for lead in both.leads if lead.stance != "disputes"]
-    return [f"{LEAD} {sentence(lead.title)}" for lead in leads[:MAX_NAMED]]
+    return [f"{CONFIRMED if lead.stance == 'confirms' else LEAD} {sentence(lead.title)}" for lead in leads[:MAX_NAMED]]
 
 
 def _plan(both: Diagnosis, opinion: Cause, plan_of_rules: str) -> str:

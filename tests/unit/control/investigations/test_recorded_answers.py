@@ -84,3 +84,9 @@ def test_a_recorded_answer_outranks_no_rule_without_the_outputs_that_it_quotes(f
     assert [replace(cause, stance=None, stance_reason="") for cause in both.causes[: len(causes)]] == causes
     assert UNSUPPORTED in both.root_cause
     assert not both.disputed
+
+
+def test_a_lead_that_the_model_confirms_is_not_called_unrelated() -> None:
+    both = read(ROOT / "tests/recorded/model_answers/schema-patch-skipped.json").combined()
+    [lead] = [lead for lead in both.leads if lead.stance == "confirms"]
+    assert f"It confirms: {lead.title[:30]}" in both.root_cause
