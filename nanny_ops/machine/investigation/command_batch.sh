@@ -27,8 +27,8 @@ may_read() {
   is_system "$real" && return 0
   # In a folder that the policy adds, a file that only its owner may read counts as a secret, unless it is a log.
   if is_added "$real"; then
-    case $real in *.log) return 0 ;; esac
-    [ -n "$(find "$real" -perm -040 -o -perm -004)" ] && ! grep -q 'PRIVATE KEY-' "$real"
+    case $real in *.log) return 0 ;; *-wal | *-journal) return 1 ;; esac
+    [ -n "$(find "$real" -perm -040 -o -perm -004)" ] && ! grep -q -e 'PRIVATE KEY-' -e '^SQLite format 3' "$real"
     return
   fi
   is_public "$real" || return 1

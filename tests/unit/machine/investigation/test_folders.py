@@ -32,6 +32,8 @@ def test_nothing_leads_out_of_a_folder_and_its_secrets_stay(tmp_path_factory: py
         "app/config.php": ("'port' => 81, 'dbpassword' => 'hunter2',\ndefine('DB_PASSWORD', 'hunter2');\n", 0o640),
         "app/.env": ("hunter2", 0o644),
         "app/app.env.bak": ("hunter2", 0o644),
+        "app/users.db": ("SQLite format 3\0hunter2", 0o644),
+        "app/users.db-wal": ("hunter2", 0o644),
         "app/own.yml": ("hunter2", 0o600),
         "app/bundle.txt": ("-----BEGIN PRIVATE KEY----- hunter2", 0o644),
         "outside.yml": ("hunter2", 0o644),
