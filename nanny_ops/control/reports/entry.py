@@ -15,11 +15,13 @@ from nanny_ops.control.reports.held_back import HeldItems
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
+from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.verdict import DOWN, PASSED, SEARCHED
+from nanny_ops.protocol.verdict import DOWN, PASSED, SEARCHED, VerdictReason
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 #: The status of an item for a warning, where the words of its code do not fit one target.
@@ -144,12 +146,24 @@ def _warnings(tx: Tx, item: ReportTarget, chosen: Held, days: int) -> Iterator[R
         advice = replace(verdict, reasons=[reason]).remedy(item.target, item.order_id)
         if reason.code == "reboot_required" and not (reason.names or reason.detail):
             lines = []  # its status says as much
-        elif reason.code in SEARCHED and (patch := order_store.find(tx, item.order_id)):
-            lines += found.lines() if (found := explanation.of(tx, patch)) else []
         elif reason.code == "security_updates_left" and chosen.overdue:
             lines.append(f"Held back for more than {counted(days, 'day')}: {first_of(chosen.overdue, NAMED)}.")
             advice = "Check whether the hold is still needed."
+        elif reason.code in SEARCHED:
+            yield _searched(tx, item, reason)
+            continue
         yield replace(item_of(item, *lines), status=_DUTIES.get(reason.code, reason.entry.words), advice=advice)
+
+
+def _searched(tx: Tx, item: ReportTarget, reason: VerdictReason) -> ReportItem:
+    """Return the item of a target that was patched again after clones had proven the cause of its failure."""
+    patch, broken, explained = order_store.find(tx, item.order_id), list[str](), list[str]()
+    if patch and (target := rollout_store.target_of_patch(tx, patch.parent_id or "", patch.target, patch.id)):
+        breakage = rollout_verdict.of_first_patch(tx, target).breakage
+        broken = breakage.lines() if breakage else []
+        explained = found.lines() if (found := explanation.of(tx, patch)) else []
+    lines = [reason.entry.sentence, *broken, reason.detail, *explained]
+    return replace(item_of(item, *lines), status=reason.entry.words, headlines=len(lines))
 
 
 def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | None:

@@ -68,25 +68,31 @@ def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     outcome = target.outcome or ""
     facts = Facts(reboot_rule=terms.reboot, state=target.state, step=target.step, outcome=outcome, reason=target.reason)
     verdict = patch_verdict.judge_target(tx, target.team_id, target.orders, facts)
-    if first := _of_first_patch(tx, target, has_passed=verdict.level in PASSED):
+    if first := _of_search(tx, target, has_passed=verdict.level in PASSED):
         reasons = sorted([first, *verdict.reasons], key=lambda reason: LEVELS.index(reason.entry.level))
         return replace(verdict, level=reasons[0].entry.level, reasons=reasons)
     return verdict
 
 
-def _of_first_patch(tx: Tx, target: Target, *, has_passed: bool) -> VerdictReason | None:
-    """Return what a target has been through, if a search on clones has led to a second patch, and that has ended."""
+def of_first_patch(tx: Tx, target: Target) -> TargetVerdict:
+    """Return the verdict with which a target had failed before its search on clones, without the node's suspect."""
     orders = {key.removeprefix(FIRST): value for key, value in target.orders.items() if key.startswith(FIRST)}
-    if not orders or target.state in {"pending", "running"}:
+    facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if "rollback" in orders else Facts()
+    return next_steps.without_suspect(patch_verdict.judge_target(tx, target.team_id, orders, facts))
+
+
+def _of_search(tx: Tx, target: Target, *, has_passed: bool) -> VerdictReason | None:
+    """Return what a target has been through, if a search on clones has led to a second patch, and that has ended."""
+    if f"{FIRST}patch" not in target.orders or target.state in {"pending", "running"}:
         return None
     last = order_store.find(tx, target.orders.get("patch", ""))
     second = order_store.find(tx, target.orders[SECOND_PATCH]) if SECOND_PATCH in target.orders else last
     if second is None or not (guilty := second.request_as(PatchSpec).guilty):
         return None
-    facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if "rollback" in orders else Facts()
-    first = patch_verdict.judge_target(tx, target.team_id, orders, facts)
+    first = of_first_patch(tx, target)
     broke_clone = bool(first.reason(Outcome.REHEARSAL_FAILED))
-    lines = [*next_steps.without_suspect(first).headlines()[1:], held_versions.proof(guilty, broke_clone=broke_clone)]
+    # Not what broke: a line is cut where it gets long, and a quoted log would push the proof out.
+    lines = [*replace(first, breakage=None).headlines()[1:], held_versions.proof(guilty, broke_clone=broke_clone)]
     if has_passed and last is not None and (count := last.result_as(PatchSummary).package_count):
         installed = counted(count, "other update is", "other updates are")
         lines.append(f"It is held back until there is a newer version, and the {installed} installed.")

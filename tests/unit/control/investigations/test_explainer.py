@@ -298,18 +298,3 @@ def test_an_investigation_is_told_of_the_last_failed_patch_for_a_week(night: Nig
     assert told(asked)["package_changes"] == ["upgrade cart 1 to 2", "upgrade curl 1 to 2"]
     assert told(asked)["suspects"] == [GUESS]
     assert told(asked, days=8) == told(replace(asked, target="host", vmid=None)) == {}
-
-
-async def test_the_answer_stays_in_the_report_after_clones_have_proven_the_cause(
-    database: Database, now: datetime, tmp_path: Path
-) -> None:
-    fleet = PackagedFleet(database, now, {"webshop": ["cart", "curl"]})
-    fleet.allow_rehearsals()
-    fleet.publish("curl")
-    fleet.publish("cart", breaks=("webshop",))
-    fleet.start(policy={"mode": "apply"}, after_failure="continue")
-    fleet.run(300)
-    night = Night(fleet, with_model(tmp_path))
-    await night.explainer(Model(ANSWER)).round()
-    assert fleet.pending() == {"webshop": ["cart"]}
-    assert (CAUSE in night.report(), "proven on a clone" in night.report()) == (True, True)

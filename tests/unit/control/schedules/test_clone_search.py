@@ -95,11 +95,11 @@ def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_upda
     report = fleet.last_report()
     (entry,) = [item for section in report.summary for item in section.items if item.name == "shop"]
     assert (report.title, report.severity) == ("web: 1 patched, 1 rolled back first, shop 2 held back", "warning")
-    (line,) = entry.lines
-    assert line == (
-        "Its first patch of this run was rolled back. app.service has failed. The rollback discarded what it wrote in "
-        "95 seconds. The cause is shop 2, proven on a clone. It is held back until there is a newer version, and the "
-        "20 other updates are installed."
+    *broken, proof = entry.lines
+    assert (broken, entry.headlines) == (["Its first patch of this run was rolled back.", "app.service has failed."], 3)
+    assert proof == (
+        "The rollback discarded what it wrote in 95 seconds. The cause is shop 2, proven on a clone. It is held back "
+        "until there is a newer version, and the 20 other updates are installed."
     )
     events = select(core_tables.events.c.payload).where(core_tables.events.c.kind == "patch.ended")
     ended = [row[0]["record"] for row in database.read_now(lambda tx: tx.connection.execute(events).all())]
@@ -358,4 +358,4 @@ def test_a_failure_after_the_reboot_is_searched_too(database: Database, now: dat
     fleet.run()
     target = fleet.targets(rollout)["shop"]
     assert (target.state, fleet.pending(), fleet.begun("rollback")) == ("succeeded", {"shop": ["shop"]}, ["shop"])
-    assert "was rolled back. It is down. The rollback discarded" in target.verdict.lines()[0]
+    assert "was rolled back. The rollback discarded" in target.verdict.lines()[0]
