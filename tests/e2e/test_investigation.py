@@ -159,8 +159,7 @@ def test_an_approved_patch_runs_once_although_both_sides_are_killed_between_step
         agent.kill()
         kill_and_start_plane(site)
     agent.start()
-    # On a busy machine a reading may time out, which does not hold the action back.
-    assert ended(site, f"/api/investigations/{check}")["outcome"] in {"ok", "partial"}, site.logs()
+    assert ended(site, f"/api/investigations/{check}")["outcome"] == "ok", site.logs()
     order_id = site.operator.get(address).json()["actions"][0]["order_id"]
     assert ended(site, f"/api/orders/{order_id}")["outcome"] == "ok"
     assert [order["id"] for order in site.rows("/api/orders", kind="patch")] == [order_id]
