@@ -142,9 +142,10 @@ def test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updat
     # The rollback empties the guest's memory, and the tries download again.
     guest.sh("cp -a /run/offered /srv; sed -i s,copy:/run/,copy:/srv/, /etc/apt/sources.list.d/nanny-demo.list")
     words = ("rollout", "start", "--vmid", str(guest.vmid), "--careful", "--after-failure", "continue", "--json")
+    earlier = {row["id"] for row in site.rows("/api/rollouts")}
     code, said = typed(site, "nanny-ops", *words)
     assert code == 0, said
-    (rollout,) = site.rows("/api/rollouts")
+    (rollout,) = (row for row in site.rows("/api/rollouts") if row["id"] not in earlier)
 
     def targets() -> list[dict[str, Any]]:
         return list(site.rows(f"/api/rollouts/{rollout['id']}/targets"))
