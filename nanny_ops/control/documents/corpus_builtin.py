@@ -19,7 +19,6 @@ from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations.trigger import SCHEDULE
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.playbooks.catalogue import META, shipped_directory
-from nanny_ops.protocol.logic.opinion import confidence_note
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.timeline import plan_of, timeline_lines
 from nanny_ops.protocol.text.clock import stamp_optional
@@ -60,6 +59,7 @@ def runbook(rule: "Rule") -> str:
 
 def incident(tx: Tx, order: StoredOrder) -> str:
     """Return an investigation as Markdown."""
+    # A document's id is the hash of this text: other words change the ids of incidents that are indexed again.
     agent, diagnosis = agent_store.find(tx, order.agent_id), investigation_kind.diagnosis_of(order)
     place = f"{order.target} on {agent.hostname if agent else order.agent_id}"
     when = stamp_optional(order.finished_at or order.updated_at)
@@ -71,7 +71,7 @@ def incident(tx: Tx, order: StoredOrder) -> str:
         parts.append(_line(order.result_as(investigation_kind.Conclusion).resolution or order.reason))
     else:
         parts += [
-            f"Root cause{confidence_note(diagnosis)}: {_line(diagnosis.root_cause)}",
+            f"Root cause ({diagnosis.confidence.lower()} confidence): {_line(diagnosis.root_cause)}",
             _list("Evidence", (line for cause in diagnosis.causes for line in cause.evidence)),
             _list("Plan", plan_of(diagnosis).splitlines()),
             _list("Leads", (lead.title for lead in diagnosis.leads)),
