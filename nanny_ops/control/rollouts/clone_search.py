@@ -28,7 +28,7 @@ from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import availability_store, rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import FIRST, SECOND_PATCH, Target
+from nanny_ops.control.rollouts.store.rollout_store import FIRST, FIRST_PATCH, SECOND_PATCH, Target
 from nanny_ops.control.rollouts.verification import PROOF
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import CLONE_ONLY
@@ -38,7 +38,6 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.rollout import TargetStep
 
-FIRST_PATCH = f"{FIRST}patch"
 #: The time that a try is given at least; the guest's earlier patches say little about two boots of a clone.
 TRY = timedelta(seconds=estimate.DEFAULT_PATCH["apply"])
 #: The action of a package that comes only because another needs it; it is held back with that one.
@@ -129,7 +128,7 @@ def end(run: Run, target: Target, reason: str) -> tuple[dict[str, str], TargetSt
     if own.order_id == target.orders[FIRST_PATCH]:
         _record(run, target, own.search.without_clones(reason[: clone_try.MAX_REASON] or "An order did not begin."))
     run.ring.searched -= 1
-    orders = {key.removeprefix(FIRST): value for key, value in target.orders.items() if key.startswith(FIRST)}
+    orders = rollout_store.first_orders(target)
     return orders, "probe" if PROOF in orders else "patch"
 
 

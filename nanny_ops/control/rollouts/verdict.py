@@ -11,7 +11,7 @@ from nanny_ops.control.patching.failure import held_versions, next_steps
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import FIRST, SECOND_PATCH, Target
+from nanny_ops.control.rollouts.store.rollout_store import FIRST_PATCH, SECOND_PATCH, Target
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -76,14 +76,14 @@ def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
 
 def of_first_patch(tx: Tx, target: Target) -> TargetVerdict:
     """Return the verdict with which a target had failed before its search on clones, without the node's suspect."""
-    orders = {key.removeprefix(FIRST): value for key, value in target.orders.items() if key.startswith(FIRST)}
+    orders = rollout_store.first_orders(target)
     facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if "rollback" in orders else Facts()
     return next_steps.without_suspect(patch_verdict.judge_target(tx, target.team_id, orders, facts))
 
 
 def _of_search(tx: Tx, target: Target, *, has_passed: bool) -> VerdictReason | None:
     """Return what a target has been through, if a search on clones has led to a second patch, and that has ended."""
-    if f"{FIRST}patch" not in target.orders or target.state in {"pending", "running"}:
+    if FIRST_PATCH not in target.orders or target.state in {"pending", "running"}:
         return None
     last = order_store.find(tx, target.orders.get("patch", ""))
     second = order_store.find(tx, target.orders[SECOND_PATCH]) if SECOND_PATCH in target.orders else last

@@ -21,6 +21,7 @@ from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 RECHECK = "recheck"
 #: What the keys of the orders of its failed patch begin with, once the search on clones has taken a target over.
 FIRST = "first_"
+FIRST_PATCH = f"{FIRST}patch"
 #: The key of the patch that has followed that search, once it is ordered again, after a lock or by a retry.
 SECOND_PATCH = "second_patch"
 #: ``no_window``: it waits, and no further window is planned.
@@ -257,6 +258,11 @@ def in_recheck(tx: Tx, rollout_id: str) -> list[Target]:
     query = TARGETS.where(_IN_ROLLOUT, columns.state.not_in(("pending", "running")), columns.waiting_since.is_not(None))
     query = query.where(columns.orders[RECHECK].as_string().is_not(None))
     return list(starmap(Target, tx.connection.execute(query, {"rollout": rollout_id})))
+
+
+def first_orders(target: Target) -> dict[str, str]:
+    """Return the orders with which a target had failed before its search on clones, under their former keys."""
+    return {key.removeprefix(FIRST): value for key, value in target.orders.items() if key.startswith(FIRST)}
 
 
 def target_of_patch(tx: Tx, rollout_id: str, target: str, order_id: str) -> Target | None:
