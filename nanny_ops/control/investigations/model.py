@@ -63,13 +63,13 @@ class ModelAdvisor:
         # The results of a further step would be lost if no tokens were left to send them.
         if steps_left and transcript.tokens + 2 * prompt.tokens > self.settings.investigation_max_tokens:
             prompt = await asyncio.to_thread(build, steps_left=0)
-        return await self._ask(transcript, prompt, placeholders, verdict)
+        return await self._ask(transcript, prompt, placeholders, verdict, parse_answer)
 
     async def ask_once(self, order: StoredOrder, evidence: Mapping[str, Any], task: str) -> Decision:
         """Return the diagnosis of evidence about any order's target. Raises as ``decide``."""
         placeholders = await self.database.read(lambda tx: placeholders_for(tx, order, self.settings, evidence, []))
         prompt = await asyncio.to_thread(single_prompt, task, evidence, placeholders, self._budget)
-        return await self._ask(Transcript(order), prompt, placeholders, NO_FINDINGS, once=True)
+        return await self._ask(Transcript(order), prompt, placeholders, NO_FINDINGS, _parse_resolution)
 
     @property
     def _budget(self) -> int:
@@ -83,10 +83,8 @@ class ModelAdvisor:
         prompt: Prompt,
         placeholders: Placeholders,
         verdict: Diagnosis,
-        *,
-        once: bool = False,
+        parse: _Parser,
     ) -> Decision:
-        parse: _Parser = _parse_resolution if once else parse_answer
         answer, completions = await self._valid_answer(transcript, prompt, parse)
         read = sum(completion.prompt_tokens for completion in completions)
         written = sum(completion.completion_tokens for completion in completions)
