@@ -17,6 +17,7 @@ RELEASED = {
     "0.2.0": "c9bab7e4089faeedfc0c0da6d747160a05205aaa",
     "0.3.0": "7ce17330f47ac5d8c75b73a247d99904ec8b0710",
     "0.3.0+2": "4420c80f80d7973001d4e06e7fb2916ec8e04d24",
+    "0.4.0": "0975c37e9265b4bc4fbc8950a788cf7287f2d3e1",
 }
 #: Seconds for a build, which may have to download its libraries.
 BUILD = 1200

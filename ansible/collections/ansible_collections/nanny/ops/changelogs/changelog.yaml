@@ -161,3 +161,7 @@ releases:
       - patch, rollout, schedule - new option ``keep_backups``.
       release_summary: Options of earlier releases mean what they meant.
     release_date: '2026-12-29'
+  0.5.0:
+    changes:
+      release_summary: Fixes for the collection 0.4.0.
+    release_date: '2026-12-30'
