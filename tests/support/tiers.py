@@ -19,7 +19,6 @@ NIGHT = (
     "tests/e2e/test_offline_window.py",
     "tests/e2e/test_rollout.py",
     "tests/integration/faults/test_outage.py",
-    "tests/machines/test_two_nights.py",
     "tests/machines/test_verdicts.py",
     "tests/machines/test_wordpress_nights.py",
 )

@@ -17,7 +17,7 @@ works() {
     ask --fail --location "http://$address/?p=1" | grep -q 'The beans are up' &&
         ask --include "http://$address/wp-login.php" --data "log=anna&pwd=$PASSWORD" | grep -q wordpress_logged_in_
 }
-# For a later night: WordPress begins to need a file that its package lacks.
+# For the nights of the tests: WordPress begins to need a file that its package lacks.
 offer_harm() {
     rebuild wordpress 2
     echo "require ABSPATH . WPINC . '/class-wp-forgotten.php';" >>"$tree/usr/share/wordpress/wp-settings.php"
