@@ -17,12 +17,13 @@ from nanny_ops.lab.lab import Lab, LabNode
 from tests.support import forked_program, processes
 from tests.support.job_contract import supervisors
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 #: What the machine's owner allows unless a test says otherwise.
 POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n'
 PROGRAM = Path(sys.executable).parent / "nanny-agent"
 #: Seconds: to register (the device flow is polled every five), to be linked, to end.
-REGISTER = LINK = STOP = TIME_LIMIT
+REGISTER = STOP = TIME_LIMIT
 
 
 @dataclass
@@ -108,14 +109,16 @@ class AgentProcess:
         if linked:
             self.wait_for_log("event=link_up", began)
 
-    def wait_for_log(self, text: str, began: int = 0, deadline: float = LINK) -> None:
+    def wait_for_log(self, text: str, began: int = 0) -> None:
         """Wait until it has said ``text`` beyond byte ``began`` of its log."""
-        ends = time.monotonic() + deadline
-        while text.encode() not in self.log_file.read_bytes()[began:]:
+
+        def has_said() -> bool:
             ended = self._process is None or self._process.poll() is not None
-            assert not ended, f"the agent ended: {self.log()[-4000:]}"
-            assert time.monotonic() < ends, f"the agent did not say {text!r}: {self.log()[-4000:]}"
-            time.sleep(0.05)
+            said = text.encode() in self.log_file.read_bytes()[began:]
+            assert said or not ended, f"the agent ended: {self.log()[-4000:]}"
+            return said
+
+        until(has_said, f"the agent says {text!r}", log=lambda: self.log()[-4000:])
 
     def stop(self) -> None:
         """End it as a service manager does."""

@@ -12,8 +12,8 @@ from typing import Any
 
 from nanny_ops.agent import spool
 from nanny_ops.protocol.operation import OPEN
-from tests.e2e.site import Post, Site, until
-from tests.support.processes import TIME_LIMIT
+from tests.e2e.site import Post, Site
+from tests.support.waiting import until
 
 RUNS = "var/log/runs"
 #: The script does not end while this file exists.
@@ -29,8 +29,6 @@ echo
 echo "end $1" >>/{RUNS}
 printf '[{{"name":"proof-%s","version":"2","old_version":"1","action":"upgrade"}}]\\n' "$1"
 """
-#: Seconds for one operation to reach its end, restarts and waits of both sides included.
-PATIENCE = TIME_LIMIT
 #: How often a kill is tried that a busy machine may delay beyond its moment.
 ATTEMPTS = 5
 
@@ -61,7 +59,7 @@ class Scene:
 
     def until_it(self, happens: str) -> None:
         """Wait until the script ``begin``s or comes to its ``end``."""
-        until(lambda: happens in self.runs(), f"the script's {happens}", PATIENCE)
+        until(lambda: happens in self.runs(), f"the script's {happens}")
 
     def wait(self, longest: float) -> None:
         """Wait for a time that the dice say, in seconds."""
@@ -79,7 +77,7 @@ def agent_killed_before(scene: Scene) -> dict[str, Any]:
         scene.post.agent.start()
         if in_time:
             return operation
-        scene.site.wait_for(operation, deadline=PATIENCE)
+        scene.site.wait_for(operation)
         assert scene.runs() == ["begin", "end"]
         (scene.site.container(scene.post.vmid).rootfs / RUNS).unlink()
     raise AssertionError("the agent was always killed too late")
@@ -183,7 +181,7 @@ def struck_in_the_upload(scene: Scene, strike: Callable[[], None]) -> dict[str, 
     struck = scene.post.proxy.counts["struck"]
     scene.post.proxy.strike_in_upload(scene.dice.randrange(PRINTED), strike)
     operation = scene.order()
-    until(lambda: scene.post.proxy.counts["struck"] > struck, "the upload", PATIENCE)
+    until(lambda: scene.post.proxy.counts["struck"] > struck, "the upload")
     assert scene.runs() == ["begin", "end"], "another upload than this run's was struck"
     return operation
 
@@ -204,10 +202,10 @@ SCHEDULES: tuple[Callable[[Scene], dict[str, Any]], ...] = (
 
 def play(site: Site, schedule: Callable[[Scene], dict[str, Any]], seed: int) -> None:
     """Play one schedule and check what came of it."""
-    until(lambda: linked(site.post), "the agent listens", PATIENCE)
+    until(lambda: linked(site.post), "the agent listens")
     word = f"{schedule.__name__}-{seed}"
     scene = Scene(site, script_of(site), random.Random(word), word)
-    operation = site.wait_for(schedule(scene), deadline=PATIENCE)
+    operation = site.wait_for(schedule(scene))
     site.post.proxy.cut_streams_after()
     assert (operation["status"], operation["outcome"]) == ("completed", "ok"), (operation, site.logs())
     assert [one["name"] for one in operation["package_list"]] == [f"proof-{word}"]

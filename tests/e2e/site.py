@@ -3,9 +3,8 @@
 import contextlib
 import os
 import threading
-import time
 import uuid
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -23,11 +22,10 @@ from tests.e2e.cutting_proxy import CuttingProxy
 from tests.integration.control.conftest import make_server, sign_in
 from tests.support.next_version import next_version
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 #: Seconds for one program in a container, and for an operation to reach its end.
 INSIDE = END = TIME_LIMIT
-#: Seconds between two looks: for a moment that passes, and for a state that lasts.
-PAUSE, LONG_PAUSE = 0.1, 0.5
 #: Control planes that start at once: each keeps a core busy for some seconds, and has a deadline.
 STARTS = threading.BoundedSemaphore(os.cpu_count() or 1)
 
@@ -155,13 +153,15 @@ class Site:
     ) -> dict[str, Any]:
         """Wait until an operation has one of these statuses, by default any end; a control plane that is away waits."""
         wanted, found = {str(status) for status in statuses}, operation
-        began, longest = time.monotonic(), LONG_PAUSE if wanted <= ENDED else PAUSE
-        while found["status"] not in wanted:
-            waited = time.monotonic() - began
-            assert waited < deadline, f"still {found['status']}: {found}\n{self.logs()}"
-            time.sleep(min(PAUSE + waited / 5, longest))
-            with contextlib.suppress(httpx.TransportError):
-                found = self.look(operation["id"])
+
+        def has_one() -> bool:
+            nonlocal found
+            if found["status"] not in wanted:
+                with contextlib.suppress(httpx.TransportError):
+                    found = self.look(operation["id"])
+            return found["status"] in wanted
+
+        until(has_one, f"one of {sorted(wanted)}", seconds=deadline, log=lambda: f"{found}\n{self.logs()}")
         return found
 
     def execute(self, post: Post | None = None, **fields: Any) -> dict[str, Any]:
@@ -198,11 +198,3 @@ class Site:
     def _authorise(self, user_code: str) -> None:
         answer = self.operator.post("/api/auth", json={"action": "authorize", "user_code": user_code})
         assert answer.status_code == 200, answer.text
-
-
-def until(true: Callable[[], object], what: str, deadline: float = END, pause: float = PAUSE) -> None:
-    """Wait until something holds, asked every ``pause`` seconds; ``what`` names it in the message of a failure."""
-    ends = time.monotonic() + deadline
-    while not true():
-        assert time.monotonic() < ends, f"not within {deadline:.0f} s: {what}"
-        time.sleep(pause)

@@ -21,15 +21,15 @@ from nanny_ops.lab.guests.lxc import Container
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.e2e.agent_process import AgentProcess
-from tests.e2e.site import until
 from tests.integration.control.conftest import ANSWER, PASSWORD, Server, email, make_server
 from tests.support import nginx, served_app
+from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 from tests.unit.control.conftest import emptied
 
 pytestmark = [pytest.mark.lxc, pytest.mark.postgres]
 EXAMPLE = tomllib.loads(re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)[-1])
-PATIENCE, PAUSE = 240, 0.5
 #: It prints more than nginx accepts by default, once the test lets it go on.
 SCRIPT = """#!/bin/sh
 [ "$1" = --dry-run ] && echo '[]' && exit
@@ -57,9 +57,6 @@ class Balanced:
 
     def rows(self, path: str, **query: Any) -> list[dict[str, Any]]:
         return list(self.admin.get(path, params=query).raise_for_status().json()["items"])
-
-    def wait(self, what: str, true: Any) -> None:
-        until(true, what, PATIENCE, PAUSE)
 
 
 @pytest.fixture(scope="module")
@@ -116,22 +113,22 @@ def schedule(site: Balanced, name: str, terms: dict[str, Any]) -> None:
 
 def test_a_rollout_goes_on_while_either_plane_is_killed(site: Balanced, lab: Lab) -> None:
     vmids = list(site.logs)
-    site.wait("the inventory", lambda: {int(row["vmid"]) for row in site.rows("/api/proxmox/guests")} >= set(vmids))
+    until(lambda: {int(row["vmid"]) for row in site.rows("/api/proxmox/guests")} >= set(vmids), "the inventory")
     script = site.admin.post("/api/scripts", json={"name": "balanced", "content": SCRIPT}).json()["id"]
     terms = {"select": {"vmids": vmids}, "policy": {"mode": "apply", "script_id": script}}
     schedule(site, "first", terms | {"rings": [{"names": [lab.cluster.guests[vmids[0]].name], "bake_seconds": 0}]})
 
     for number, (vmid, plane) in enumerate(zip(vmids, site.planes, strict=True), 1):
-        site.wait("the patch", (site.logs[vmid] / "balanced-runs").exists)
+        until((site.logs[vmid] / "balanced-runs").exists, "the patch")
         path = f"/api/patches/{site.rows('/api/patches', mode='apply')[0]['id']}"
-        site.wait("its live output", lambda: all("waiting" in one.get(f"{path}/stdout").text for one in site.direct))  # noqa: B023
+        until(lambda: all("waiting" in one.get(f"{path}/stdout").text for one in site.direct), "its live output")  # noqa: B023
         plane.kill()
         (site.logs[vmid] / "balanced-go").touch()
-        site.wait("its result", lambda: site.admin.get(path).json()["status"] == "completed")  # noqa: B023
+        until(lambda: site.admin.get(path).json()["status"] == "completed", "its result")  # noqa: B023
         if number == 1:  # the other control plane alone opens the next ring, and gets its order to the agent
-            site.wait("the next ring", (site.logs[vmids[1]] / "balanced-runs").exists)
+            until((site.logs[vmids[1]] / "balanced-runs").exists, "the next ring")
         else:
-            site.wait("the end", lambda: site.rows("/api/rollouts")[0]["state"] == "completed")
+            until(lambda: site.rows("/api/rollouts")[0]["state"] == "completed", "the end")
         plane.start()
 
     for order in site.rows("/api/patches", mode="apply"):
@@ -144,7 +141,7 @@ def test_a_rollout_goes_on_while_either_plane_is_killed(site: Balanced, lab: Lab
     nodes = {agent.node.name for agent in site.agents}
     others = [one.vmid for one in lab.cluster.list_guests(kind="lxc") if one.node in nodes and one.vmid not in vmids]
     schedule(site, "second", {"select": {"vmids": others[:1]}, "policy": {"mode": "dry-run", "script_id": script}})
-    site.wait("the second window", lambda: [row["state"] for row in site.rows("/api/rollouts")] == ["completed"] * 2)
+    until(lambda: [row["state"] for row in site.rows("/api/rollouts")] == ["completed"] * 2, "the second window")
     assert [len(site.rows(f"/api/schedules/{name}/runs")) for name in ("first", "second")] == [1, 1]
     assert [(logs / "balanced-runs").read_text() for logs in site.logs.values()] == ["ran\n"] * 2
     assert len(site.rows("/api/patches", mode="apply")) == 2
@@ -168,7 +165,7 @@ def test_subscription_works_when_the_stream_is_on_another_control_plane(site: Ba
         script = site.admin.post("/api/scripts", json={"name": "balanced", "content": SCRIPT}).json()["id"]
         wanted = {"agent_id": agent.id, "vmid": str(next(iter(site.logs))), "mode": "dry-run", "script_id": script}
         path = f"/api/patches/{site.admin.post('/api/patches', json=wanted).raise_for_status().json()['id']}"
-        site.wait("the order", lambda: site.admin.get(path).json()["status"] == "completed")
+        until(lambda: site.admin.get(path).json()["status"] == "completed", "the order")
         agent.stop()
     assert re.search(rf'"POST /api/realtime [^"]*" 204 .*:{two.port}"', (tmp_path / "access.log").read_text())
 
@@ -186,14 +183,14 @@ def test_console_session_is_shared_between_control_planes(site: Balanced) -> Non
         csrf = re.findall(r'name="csrf" value="(\w+)"', browser.get(f"{one}/console").text)[0]
         assert browser.post(f"{two}/console/sign-out", data={"csrf": csrf}).status_code == 303
         browser.cookies.update(cookies)
-        site.wait("the end of the session", lambda: browser.get(f"{one}/console").status_code == 303)
+        until(lambda: browser.get(f"{one}/console").status_code == 303, "the end of the session")
 
 
 def test_websocket_works_through_the_load_balancer(site: Balanced) -> None:
     url = f"wss://127.0.0.1:{site.proxy.port}/ws?token={site.admin.headers['Authorization'].split()[1]}"
-    with connect(url, ssl=site.proxy.trust, proxy=None, open_timeout=PATIENCE) as connection:
+    with connect(url, ssl=site.proxy.trust, proxy=None, open_timeout=TIME_LIMIT) as connection:
         served_app.send(connection, "user_message", text="How is the fleet?")
-        assert served_app.until(connection)[-1]["payload"]["status"] == "completed"
+        assert served_app.receive_up_to(connection)[-1]["payload"]["status"] == "completed"
 
 
 def test_forged_x_forwarded_for_does_not_change_the_audited_address(site: Balanced) -> None:

@@ -15,11 +15,11 @@ from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.protocol.signature import script_message
 from nanny_ops.protocol.text.clock import now
-from tests.e2e.site import until
 from tests.fakes.model import resolution, serve_model
 from tests.integration.control.conftest import PASSWORD
 from tests.support.console import CHECKED, OpenConsole, check_page, crawl, sign_in, violations
 from tests.support.console_demo import Demo, running
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 #: Its installation waits for a file, so that a test can look at a patch while it runs.
@@ -180,7 +180,7 @@ def test_cancel_a_running_order(demo: Demo, page: Page) -> None:
     expect(page.locator("#stdout")).to_contain_text("waiting")
     press(page, "Cancel order")
     expect(page.locator("#order-status")).to_contain_text("cancelled")
-    until(lambda: not http.get(f"/api/orders/{target['operation_id']}").json()["holds_until"], "the script's end", 120)
+    until(lambda: not http.get(f"/api/orders/{target['operation_id']}").json()["holds_until"], "the script's end")
 
 
 def test_guest_and_node_pages_show_updates_usage_and_storage(page: Page) -> None:
@@ -224,7 +224,7 @@ def test_a_guest_without_snapshots_is_patched_after_a_backup(demo: Demo, page: P
     press(page, "Patch proxy1 now")
     expect(page.locator("#packages")).to_contain_text("nanny-demo-tls", timeout=240_000)
     path = f"/api/rollouts/{demo.stage.http.get('/api/rollouts?name=proxy1').json()['items'][0]['id']}"
-    until(lambda: demo.stage.http.get(path).json()["finished_at"], "the end of the patch", 300)
+    until(lambda: demo.stage.http.get(path).json()["finished_at"], "the end of the patch")
     demo.lab.cluster.update(107, mp0=None)
     (target,) = demo.stage.http.get(f"{path}/targets").json()["items"]
     order = demo.stage.http.get(f"/api/patches/{target['orders']['patch']}").json()

@@ -9,8 +9,10 @@ from typing import Any
 import pytest
 
 from nanny_ops.machine.run import run
-from tests.e2e.site import Site, until
+from tests.e2e.site import Site
 from tests.integration.control.conftest import sign_in
+from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 #: It waits for its file, so that the test decides what runs when the database is copied.
@@ -19,7 +21,6 @@ echo patched >>/root/{0}-runs
 until [ -e /root/{0}-go ]; do sleep 0.2; done
 echo '[{{"name": "hello", "old_version": "1", "version": "2"}}]'
 """
-SECONDS = 240
 
 
 def runs(site: Site, name: str) -> list[int]:
@@ -44,7 +45,7 @@ def outcomes(site: Site, **query: Any) -> dict[str, str | None]:
 def admin(site: Site, backups: Path, *words: str) -> None:
     program = str(Path(sys.executable).parent / "nanny-ops")
     env = {"NANNY_DATA_DIR": str(site.server.data_dir), "NANNY_BACKUP_DIR": str(backups)}
-    done = run([program, "db", *words], timeout=SECONDS, env=env)
+    done = run([program, "db", *words], timeout=TIME_LIMIT, env=env)
     assert done.exit_code == 0, done
 
 
@@ -60,18 +61,18 @@ def test_a_rollout_whose_control_plane_is_rolled_back_repeats_no_step(site: Site
         rings = site.operator.post("/api/rollouts/plan", json=request).json().get("rings", ())
         return sum(len(ring["targets"]) for ring in rings)
 
-    until(lambda: planned() == 2, "the inventory", SECONDS, 1)
+    until(lambda: planned() == 2, "the inventory", pause=1)
     key = site.operator.post("/api/rollouts", json=request).raise_for_status().json()["id"]
 
     def completed() -> bool:
         return bool(site.operator.get(f"/api/rollouts/{key}").json()["outcome"] == "ok")
 
-    until(lambda: runs(site, "rollback") == [1, 0], "the first patch", SECONDS, 1)
+    until(lambda: runs(site, "rollback") == [1, 0], "the first patch", pause=1)
     site.server.kill()  # a snapshot of its guest has the files as a power cut leaves them
     shutil.copytree(site.server.data_dir, tmp_path / "snapshot")
     site.start_plane()
     go(site, "rollback")
-    until(completed, "the rollout", SECONDS, 1)
+    until(completed, "the rollout", pause=1)
     before, booted = outcomes(site, parent_id=key), boots(site)
     assert list(before.values()) == ["ok"] * 4
 
@@ -79,7 +80,7 @@ def test_a_rollout_whose_control_plane_is_rolled_back_repeats_no_step(site: Site
     shutil.rmtree(site.server.data_dir)
     shutil.copytree(tmp_path / "snapshot", site.server.data_dir)
     site.start_plane()
-    until(completed, "the rollout, once more", SECONDS, 1)
+    until(completed, "the rollout, once more", pause=1)
     assert (outcomes(site, parent_id=key), runs(site, "rollback"), boots(site)) == (before, [1, 1], booted)
 
 
@@ -92,13 +93,13 @@ def test_restore_of_an_older_backup_recovers_later_orders_from_agents(site: Site
     later = site.execute(site.posts[1], script_id=site.upload(SCRIPT.format("restore") + "# a newer script\n"))
     body = {"agent_id": site.post.agent.id, "vmid": str(site.post.vmid)}
     reboot = site.operator.post("/api/reboots", json=body).raise_for_status().json()["id"]
-    until(lambda: outcomes(site)[reboot] == "ok", "the reboot", SECONDS, 1)
+    until(lambda: outcomes(site)[reboot] == "ok", "the reboot", pause=1)
     before, booted = outcomes(site), boots(site)
 
     site.server.stop()
     admin(site, tmp_path, "restore", "--force", str(next(tmp_path.glob("*.tar.gz"))))
     site.start_plane()
-    until(lambda: outcomes(site) == before, "all results", SECONDS, 1)
+    until(lambda: outcomes(site) == before, "all results", pause=1)
     assert (runs(site, "restore"), boots(site)) == ([1, 1], booted)
     assert site.look(later["id"])["package_list"] == later["package_list"]
     with closing(sign_in(site.server, "admin")) as auditor:

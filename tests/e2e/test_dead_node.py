@@ -10,9 +10,10 @@ from nanny_ops.control.fleet.store import node_watch_store
 from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
-from tests.e2e.site import Site, until
+from tests.e2e.site import Site
 from tests.fakes.receiver import serve_hook
 from tests.integration.control.conftest import sign_in
+from tests.support.waiting import until
 
 #: Without a question, no agent reads Proxmox VE again while the test runs.
 SETTINGS = {"NANNY_AGENT_PROXMOX_INTERVAL": "3600", "NANNY_AGENT_METRICS_INTERVAL": "30"}
@@ -34,7 +35,7 @@ def test_another_agent_reports_the_death_of_the_reporter(tmp_path: Path) -> None
             victim.kill()
             lab.cluster.set_online(victim.node.name, online=False)
             began = time.monotonic()
-            until(lambda: hook.accepted, "a message", deadline=400, pause=1)
+            until(lambda: hook.accepted, "a message", seconds=400, pause=1)
             print(f"reported after {time.monotonic() - began:.0f} s")  # noqa: T201  the figure of the manual
             assert [message["title"] for message in hook.accepted] == [f"{victim.node.name}: node offline"]
         finally:

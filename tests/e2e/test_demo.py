@@ -23,10 +23,10 @@ import pytest
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.lab.guests import lxc
 from tests.e2e.agent_process import processes_naming
-from tests.e2e.site import until
 from tests.support import cli_commands
 from tests.support.cli_reading import Printed, call
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 #: The whole environment, but nothing that would point the demo at another control plane.
@@ -109,7 +109,7 @@ def left_empty() -> Iterator[str]:
         yield name
         assert list(Path(name).iterdir()) == []
     # The fork server notices within a second that its folder is gone.
-    until(lambda: not processes_naming(name), "nothing of it runs", 20)
+    until(lambda: not processes_naming(name), "nothing of it runs")
 
 
 @pytest.fixture(scope="module")
@@ -121,7 +121,11 @@ def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str
     with left_empty() as home, log.open("w") as output:
         process = subprocess.Popen(DEMO, stdout=output, stderr=output, env=signed_in_elsewhere | {"TMPDIR": home})
         try:
-            until(lambda: "exec 102 -- bash" in log.read_text() or process.poll() is not None, "the demo is up", 900)
+            until(
+                lambda: "exec 102 -- bash" in log.read_text() or process.poll() is not None,
+                "the demo is up",
+                seconds=900,
+            )
             shown = log.read_text()
             assert process.poll() is None, shown
             exported = dict(re.findall(r"(NANNY_\w+)=(\S*)", shown))

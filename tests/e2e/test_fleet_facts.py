@@ -11,7 +11,8 @@ import pytest
 
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.text.clock import parse_stamp
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -39,7 +40,7 @@ def where(site: Site, vmid: int) -> str | None:
 @pytest.mark.rows("G0-ME-01", "G0-ME-02", "G0-ME-04")
 def test_host_metrics_match_the_real_machine(site: Site) -> None:
     address = f"/api/agent/{site.post.agent.id}/metrics"
-    until(lambda: len(site.rows(address)) >= 3, "three readings", pause=LONG_PAUSE)
+    until(lambda: len(site.rows(address)) >= 3, "three readings")
     reading = site.operator.get(f"{address}/latest").json()["reading"]
     memory = psutil.virtual_memory()
     assert (reading["hostname"], reading["os"]) == (socket.gethostname(), "linux")
@@ -76,8 +77,7 @@ def test_two_agents_report_one_cluster_with_all_guests(site: Site, lab: Lab) -> 
     until(
         lambda: {one["vmid"] for one in site.rows("/api/proxmox/guests")} == set(wanted),
         "all guests",
-        NEXT_CYCLE,
-        LONG_PAUSE,
+        seconds=NEXT_CYCLE,
     )
     (cluster,) = site.rows("/api/proxmox/clusters")
     assert (cluster["cluster_name"], cluster["nodes"], cluster["quorate"]) == ("labcluster", 5, 1)
@@ -103,13 +103,13 @@ def test_a_migrated_guest_moves_and_a_destroyed_one_is_gone(site: Site, lab: Lab
     machines = [one for one in lab.cluster.list_guests(kind="qemu") if one.node in {here, there}]
     mover = next(one for one in machines if one.node == here)
     goner = next(one for one in machines if one.node == there)
-    until(lambda: where(site, mover.vmid) == here and where(site, goner.vmid) == there, "both", NEXT_CYCLE, LONG_PAUSE)
+    until(lambda: where(site, mover.vmid) == here and where(site, goner.vmid) == there, "both", seconds=NEXT_CYCLE)
     before = guest(site, mover.vmid)
     lab.migrate(mover.vmid, there)
     lab.destroy(goner.vmid)
     try:
-        until(lambda: where(site, mover.vmid) == there, "the move", NEXT_CYCLE, LONG_PAUSE)
-        until(lambda: guest(site, goner.vmid, gone=True), "the end", NEXT_CYCLE, LONG_PAUSE)
+        until(lambda: where(site, mover.vmid) == there, "the move", seconds=NEXT_CYCLE)
+        until(lambda: guest(site, goner.vmid, gone=True), "the end", seconds=NEXT_CYCLE)
     finally:
         lab.migrate(mover.vmid, here)
         lab.cluster.create(goner)

@@ -13,9 +13,10 @@ from nanny_ops.diagnosis.rule import load_rules
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import PROGRAM
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
 from tests.fakes.model import ModelServer, resolution, serve_model
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 QUESTION = "No space left on device"
@@ -76,7 +77,7 @@ def hold_next_step(site: Site) -> None:
 
 
 def await_step(site: Site) -> None:
-    until((site.directory / "entered").exists, "a step in the container", 90)
+    until((site.directory / "entered").exists, "a step in the container")
 
 
 def place(site: Site, address: str, **fields: str) -> str:
@@ -88,12 +89,12 @@ def place(site: Site, address: str, **fields: str) -> str:
         answers.append(site.operator.post(address, json=body))
         return answers[-1].status_code == 201
 
-    until(accepted, "the agent's first report", 60)
+    until(accepted, "the agent's first report")
     return f"{address}/{answers[-1].json()['id']}"
 
 
 def ended(site: Site, address: str) -> Any:
-    until(lambda: site.operator.get(address).json()["status"] in ENDED, "the end of the order", 200, LONG_PAUSE)
+    until(lambda: site.operator.get(address).json()["status"] in ENDED, "the end of the order")
     return site.operator.get(address).json()
 
 
@@ -155,7 +156,7 @@ def test_an_approved_patch_runs_once_although_both_sides_are_killed_between_step
     with model.gate:
         earlier = len(model.requests)
         check = site.operator.post(f"{address}/actions/1/approve").json()["check_id"]
-        until(lambda: len(model.requests) > earlier, "the check's request to the model", 120)
+        until(lambda: len(model.requests) > earlier, "the check's request to the model")
         agent.kill()
         kill_and_start_plane(site)
     agent.start()

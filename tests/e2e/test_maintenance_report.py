@@ -8,8 +8,9 @@ import pytest
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from tests.e2e.maintenance_site import SCRIPT, MaintenanceSite, add_ha_and_ceph, guests_of
-from tests.e2e.site import LONG_PAUSE, Post, until
+from tests.e2e.site import Post
 from tests.support.containers import need_real_containers
+from tests.support.waiting import until
 
 HOURLY = {"NANNY_AGENT_PROXMOX_INTERVAL": "3600"}
 
@@ -29,14 +30,14 @@ def test_moved_guests_are_shown_on_their_new_nodes_at_once(tmp_path: Path) -> No
         def at_step(_post: Post, step: str) -> None:
             if step == "patch":
                 assert "pve1" not in {node for node, _ in guests_of(lab).values()}
-                until(is_shown, "the guests are shown where they went", pause=LONG_PAUSE)
+                until(is_shown, "the guests are shown where they went")
                 checked.append(step)
 
         add_ha_and_ceph(lab)
         site.open()
-        until(is_shown, "the guests are shown", pause=LONG_PAUSE)
+        until(is_shown, "the guests are shown")
         checked, policy = list[str](), {"mode": "apply", "script_id": site.upload(SCRIPT)}
         body = {"nodes": ["pve1"], "policy": policy, "restart_containers": True, "reboot": "never"}
         ended = site.drive(site.operator.post("/api/maintenances", json=body).json()["id"], at_step)
         assert (ended["outcome"], checked) == ("ok", ["patch"]), ended["reason"]
-        until(is_shown, "the guests are shown at home", pause=LONG_PAUSE)
+        until(is_shown, "the guests are shown at home")

@@ -10,7 +10,8 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.lab import Lab
 from tests.e2e.agent_process import processes_naming
-from tests.e2e.site import Site, until
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 

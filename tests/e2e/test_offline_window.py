@@ -7,11 +7,10 @@ import pytest
 
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.text.clock import now, stamp
-from tests.e2e.site import Site, until
-from tests.support.processes import TIME_LIMIT
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
-PATIENCE = TIME_LIMIT
 #: Seconds until the window opens; the processes are started again with their clocks set to that time.
 AHEAD = 600
 LATER = {"PYTHONPATH": str(Path(__file__).parents[1] / "later_clock"), "CLOCK_AHEAD": str(AHEAD)}
@@ -25,24 +24,24 @@ def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) ->
     try:
         site.open()
         agent, runs = site.post.agent, site.container(site.post.vmid).rootfs / "var/log/offline-runs"
-        until(lambda: site.rows("/api/proxmox/guests"), "the inventory", PATIENCE)
+        until(lambda: site.rows("/api/proxmox/guests"), "the inventory")
         script = site.upload("#!/bin/sh\necho ran >>/var/log/offline-runs\necho '[]'\n")
         window = {"name": "soon", "at": stamp(now() + timedelta(seconds=AHEAD)), "duration_seconds": 3600}
         site.operator.post("/api/windows", json=window).raise_for_status()
         terms = {"select": {"vmids": [site.post.vmid]}, "policy": {"mode": "apply", "script_id": script}}
         schedule = {"name": "web", "window": "soon", "offline": True, **terms}
         site.operator.post("/api/schedules", json=schedule).raise_for_status()
-        agent.wait_for_log("event=schedule_stored orders=1", deadline=PATIENCE)
+        agent.wait_for_log("event=schedule_stored orders=1")
         site.server.kill()
         agent.kill()
         agent.settings, site.server.env = agent.settings | LATER, site.server.env | LATER
         agent.start(linked=False)
-        agent.wait_for_log("event=offline_start", deadline=PATIENCE)
-        until(runs.exists, "the patch", PATIENCE)
+        agent.wait_for_log("event=offline_start")
+        until(runs.exists, "the patch")
         agent.kill()
         site.start_plane()
         agent.start()
-        until(lambda: site.rows("/api/patches", mode="apply"), "the report", PATIENCE)
+        until(lambda: site.rows("/api/patches", mode="apply"), "the report")
         [order] = site.rows("/api/patches", mode="apply")
         assert site.wait_for(order)["status"] == "completed", site.logs()
         assert [run["result"] for run in site.rows("/api/schedules/web/runs")] == ["1 nothing_to_do"]

@@ -14,7 +14,8 @@ from nanny_ops.machine.launch.job_store import FOLDER
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.e2e.agent_process import keepers, processes_naming
-from tests.e2e.site import LONG_PAUSE, Post, Site, until
+from tests.e2e.site import Post, Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -150,7 +151,7 @@ def test_a_script_whose_order_is_cancelled_is_ended_with_its_children(site: Site
     until(lambda: processes_naming("8765433"), "the script runs")
     answer = site.operator.post(f"/api/patches/{operation['id']}/cancel")
     assert (answer.status_code, answer.json()["status"]) == (200, "cancelled"), answer.text
-    until(lambda: processes_naming("876543") == [], "the script and its child are ended", pause=LONG_PAUSE)
+    until(lambda: processes_naming("876543") == [], "the script and its child are ended")
     assert_agent_says(post, operation, Outcome.CANCELLED)
     ended = site.look(operation["id"])
     assert (ended["status"], ended["outcome"]) == ("cancelled", "cancelled")

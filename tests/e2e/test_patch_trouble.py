@@ -13,9 +13,10 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.lab.pve.state.storage import Storage
 from tests.e2e.agent_process import processes_naming
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
 from tests.support import served_page
 from tests.support.containers import need_real_containers
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -80,13 +81,8 @@ def test_stalled_prompt_is_reported_times_out_and_can_be_repaired(
     root = site.container(vmid).rootfs / "root"
     site.lab.repository(vmid).add(Deb("nanny-demo-lib", "2.6-1", scripts={"postinst": ASKS}))
     operation = site.order(only=["nanny-demo-lib"], timeout_seconds=TIME)
-    until((root / "asked").exists, "the question", 90)
-    until(
-        lambda: "What shall be done?" in site.look(operation["id"])["reason"],
-        "people learn of the silence",
-        60,
-        LONG_PAUSE,
-    )
+    until((root / "asked").exists, "the question")
+    until(lambda: "What shall be done?" in site.look(operation["id"])["reason"], "people learn of the silence")
     asked = site.look(operation["id"])
     assert asked["status"] == "running"
     assert "has printed nothing since" in asked["reason"]

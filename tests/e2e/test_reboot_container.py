@@ -5,7 +5,8 @@ from typing import Any
 import pytest
 
 from nanny_ops.protocol.operation import ENDED
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -22,7 +23,7 @@ def rebooted(site: Site, **asked: Any) -> dict[str, Any]:
 
     until(place, "the agent's features")
     address = f"/api/reboots/{placed['id']}"
-    until(lambda: site.operator.get(address).json()["status"] in ENDED, "the end of the reboot", 150.0, LONG_PAUSE)
+    until(lambda: site.operator.get(address).json()["status"] in ENDED, "the end of the reboot")
     found: dict[str, Any] = site.operator.get(address).json()
     return found
 

@@ -1,19 +1,17 @@
 """A rollout on real containers, whose control plane and agents get SIGKILL after every transition."""
 
-import time
 from typing import Any
 
 import pytest
 
-from tests.e2e.site import PAUSE, Site, until
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 SCRIPT = """#!/bin/sh
 [ "$1" = --dry-run ] || echo patched >>/root/rollout-runs
 [ ! -e /root/rollout-fails ] && echo '[]'
 """
-#: Seconds that one transition may take on a busy machine.
-TRANSITION = 240
 
 
 def position(site: Site, key: str) -> tuple[str, list[tuple[str, str]]]:
@@ -23,6 +21,16 @@ def position(site: Site, key: str) -> tuple[str, list[tuple[str, str]]]:
         for order in site.rows("/api/orders", parent_id=key)
     ]
     return site.operator.get(f"/api/rollouts/{key}").json()["state"], orders
+
+
+def moved_on(site: Site, key: str, seen: list[Any]) -> Any:
+    """Wait for a position other than the last one seen, and return it."""
+
+    def other() -> list[Any]:
+        found = [position(site, key)]
+        return [] if found == seen[-1:] else found
+
+    return until(other, log=lambda: f"{seen}\n{site.logs()}")[0]
 
 
 def start(site: Site) -> dict[str, Any]:
@@ -37,7 +45,6 @@ def start(site: Site) -> dict[str, Any]:
     until(
         lambda: len(site.operator.post("/api/rollouts/plan", json=request).json().get("rings", ())) == 2,
         "the inventory",
-        120,
     )
     return site.operator.post("/api/rollouts", json=request).raise_for_status().json()
 
@@ -53,10 +60,7 @@ def test_rollout_runs_each_step_once_despite_kills_at_every_transition(site: Sit
         "halted": ["resume"],
     }
     while not seen or seen[-1][0] != "completed":
-        deadline = time.monotonic() + TRANSITION
-        while [found := position(site, key)] == seen[-1:]:
-            assert time.monotonic() < deadline, f"{seen}\n{site.logs()}"
-            time.sleep(PAUSE)
+        found = moved_on(site, key, seen)
         seen.append(found)
         site.server.kill()
         for post in site.posts:

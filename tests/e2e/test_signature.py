@@ -16,9 +16,10 @@ from nanny_ops.cli.operator.scripts import offline_key
 from nanny_ops.control.db.tables.core import script_signatures, scripts
 from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.protocol.operation import Outcome
-from tests.e2e.site import Post, Site, until
+from tests.e2e.site import Post, Site
 from tests.integration.control.conftest import sign_in
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 

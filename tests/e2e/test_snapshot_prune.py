@@ -27,8 +27,9 @@ from nanny_ops.protocol.drain import DrainDisk, DrainGuest
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import keepers
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
 from tests.support.console import OpenConsole, check_page
+from tests.support.waiting import until
 
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
 LIST = """#!/bin/sh
@@ -55,7 +56,7 @@ def site(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     made = Site(lab, tmp_path_factory.mktemp("snapshots") / "site", lab.nodes, agent_settings=settings)
     try:
         made.open()
-        until(lambda: made.rows("/api/proxmox/guests"), "guests are told of", 60)
+        until(lambda: made.rows("/api/proxmox/guests"), "guests are told of")
         yield made
     finally:
         made.close()
@@ -102,7 +103,7 @@ def pruned(site: Site, **asked: Any) -> list[dict[str, Any]]:
     assert answer.status_code == 201, answer.text
     found = [one["id"] for one in answer.json()["orders"]]
     look = lambda key: site.operator.get(f"/api/prunes/{key}").json()  # noqa: E731
-    until(lambda: all(look(key)["status"] in ENDED for key in found), f"the end of {found}", 90)
+    until(lambda: all(look(key)["status"] in ENDED for key in found), f"the end of {found}")
     return [look(key) for key in found]
 
 
@@ -137,10 +138,10 @@ def test_snapshot_is_tracked_and_pruned_while_foreign_ones_stay(site: Site) -> N
         assert code != 0
         assert said.count("\n") == 1, said
 
-    until(lambda: name in reported(site), "the inventory has seen it", 120, LONG_PAUSE)
+    until(lambda: name in reported(site), "the inventory has seen it")
     with Client(as_admin(site.lab)) as person:
         snapshot.delete(person, Guest("pve1", "lxc", site.post.vmid), name)
-    until(lambda: name in rows(site, state="gone"), "it is told as gone", 120, LONG_PAUSE)
+    until(lambda: name in rows(site, state="gone"), "it is told as gone")
 
 
 @pytest.mark.rows("F6", "F8")
@@ -168,13 +169,13 @@ def test_snapshot_orphaned_by_a_killed_supervisor_is_found_and_pruned(site: Site
     operation = site.order(script_id=site.upload(LIST), protect="require-snapshot")
     folder = site.post.agent.state_dir / FOLDER / operation["id"]
     try:
-        until(lambda: ours(site), "the snapshot is made", 60)
-        until(lambda: _kill(folder) or site.look(operation["id"])["status"] in ENDED, "the job is lost", 90)
+        until(lambda: ours(site), "the snapshot is made")
+        until(lambda: _kill(folder) or site.look(operation["id"])["status"] in ENDED, "the job is lost")
     finally:
         site.lab.faults.clear()
     ended = site.wait_for(operation)
     assert ended["outcome"] in ("unknown", "agent_error"), ended
-    until(lambda: ours(site) == [] or list(rows(site)) == ours(site), "it has a row", 90)
+    until(lambda: ours(site) == [] or list(rows(site)) == ours(site), "it has a row")
     for name in ours(site):
         assert rows(site)[name]["operation_id"] == operation["id"]
     if ours(site):

@@ -9,7 +9,8 @@ import pytest
 
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
-from tests.e2e.site import Site, until
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 
 @pytest.fixture

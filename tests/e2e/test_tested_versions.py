@@ -3,7 +3,8 @@
 import pytest
 
 from nanny_ops.lab.images.deb import Deb
-from tests.e2e.site import Site, until
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -23,7 +24,7 @@ def test_later_ring_installs_the_versions_that_the_canary_tested(site: Site) -> 
     body = {"policy": {"mode": "apply"}, "select": {"vmids": [canary, later]}, "rings": rings, "versions": "tested"}
     until(lambda: site.operator.post("/api/rollouts/plan", json=body).is_success, "the guests are reported")
     address = f"/api/rollouts/{site.operator.post('/api/rollouts', json=body).json()['id']}"
-    until(lambda: site.operator.get(address).json()["state"] in ("completed", "halted"), "the rollout ends", pause=0.5)
+    until(lambda: site.operator.get(address).json()["state"] in ("completed", "halted"), "the rollout ends")
 
     assert site.operator.get(address).json()["outcome"] == "ok"
     assert versions(site, "nanny-demo-web") == {canary: "1.1-1", later: "1.1-1"}

@@ -4,8 +4,7 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,7 @@ from nanny_ops.machine.launch import fork_client
 from nanny_ops.machine.launch.launcher import detached
 from tests.support.job_contract import signed
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 
 @pytest.fixture
@@ -33,13 +33,6 @@ def begin(folder: Path, job_id: str, body: str) -> None:
 
 def launch(directory: Path, seal: str) -> object:
     return fork_client.launch(directory, seal, detached)
-
-
-def until(true: Callable[[], object], seconds: float = 60) -> None:
-    ends = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < ends
-        time.sleep(0.05)
 
 
 def result_of(folder: Path, job_id: str) -> JobResult:

@@ -1,7 +1,7 @@
 """Reboots of guests by the programs of a node, against a lab that behaves as Proxmox VE does."""
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,6 +17,7 @@ from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.protocol.text import clock
+from tests.support.waiting import until
 
 WEB = 101
 #: Seconds that an order gives a container to shut down; the lab's tasks take a fiftieth of the real time.
@@ -66,13 +67,6 @@ def ask(lab: Lab, folder: Path, *, force: bool = False) -> JobResult:
 def kinds(lab: Lab, since: int) -> list[str]:
     """Return the tasks about the container after the first so many, oldest first."""
     return [task.kind for task in reversed(lab.tasks.of("pve1")) if task.vmid == str(WEB)][since:]
-
-
-def until(true: Callable[[], bool], seconds: float = 30.0) -> None:
-    ends = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < ends
-        time.sleep(0.1)
 
 
 @pytest.mark.rows("PVE-29", "PVE-35")

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -36,6 +36,7 @@ from nanny_ops.machine.trust.trusted_keys import read_local
 from nanny_ops.protocol.signature import key_id
 from tests.fakes.control_plane import FakeControlPlane, make_context, patch_record
 from tests.support.job_contract import KEY, LONG, PUBLIC, Bench, JobContract, sign, signed
+from tests.support.waiting import until
 
 PROGRAM = Path(sys.executable).parent / "nanny-agent-helper"
 #: Becomes the helper with the listening socket as file 3, as systemd starts it: by then its number is known.
@@ -108,12 +109,12 @@ class Helper:
         return wait(self.ask, job_id, phase)
 
 
-def wait(ask: "object", job_id: str, phase: JobPhase) -> JobState:
-    ends = time.monotonic() + LONG
-    while (state := ask(GetJob(job_id=job_id))).phase is not phase:  # type: ignore[operator]
-        assert time.monotonic() < ends, f"still {state.phase}"
-        time.sleep(0.05)
-    return state
+def wait(ask: Callable[[GetJob], JobState], job_id: str, phase: JobPhase) -> JobState:
+    def reached() -> JobState | None:
+        state = ask(GetJob(job_id=job_id))
+        return state if state.phase is phase else None
+
+    return until(reached, log=lambda: ask(GetJob(job_id=job_id)))
 
 
 @pytest.fixture

@@ -17,10 +17,10 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.machine.inspection import run_step
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.protocol.diagnosis import CommandResult, Scope
-from tests.e2e.site import until
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import lent
 from tests.support.steps import CONTAINER, step
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 FILES = """

@@ -18,6 +18,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from tests.support.containers import need_real_containers
 from tests.support.machines.tree import tree_hash
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -105,11 +106,7 @@ def test_a_killed_client_leaves_the_program_running(running: Lab) -> None:
 def wait_for_sleep(lab: Lab) -> str:
     """Return the number that ``sleep 333`` has in the container, as soon as it is there."""
     look = "for p in /proc/[0-9]*; do tr '\\0' ' ' <$p/cmdline | grep -qx 'sleep 333 ' && echo ${p#/proc/}; done"
-    deadline = time.monotonic() + 20
-    while time.monotonic() < deadline:
-        if found := inside(lab, "sh", "-c", look).stdout.split():
-            return found[0].decode()
-    raise AssertionError("sleep 333 does not run")
+    return until(lambda: inside(lab, "sh", "-c", look).stdout.split(), "sleep 333 runs")[0].decode()
 
 
 def test_orphans_are_reaped(running: Lab) -> None:

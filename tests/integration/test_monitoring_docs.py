@@ -6,9 +6,8 @@ import socket
 import ssl
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +18,7 @@ from tests.integration.control.conftest import enrol_by, make_server, sign_in
 from tests.integration.control.guide import CLUSTER, LXC
 from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.skipif(
     not (shutil.which("prometheus") and shutil.which("prometheus-alertmanager")),
@@ -68,6 +68,13 @@ def documented(section: str, folder: Path, plane: httpx.Client) -> str:
     return block.replace("ops.example.com:8443", plane.base_url.netloc.decode()).replace("/etc/", f"{folder}/")
 
 
+def is_ready(client: httpx.Client) -> bool:
+    try:
+        return client.get("/-/ready").is_success
+    except httpx.TransportError:
+        return False
+
+
 @contextmanager
 def running(program: str, configuration: Path, *options: str) -> Iterator[httpx.Client]:
     with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -75,21 +82,11 @@ def running(program: str, configuration: Path, *options: str) -> Iterator[httpx.
     argv = [program, f"--config.file={configuration}", f"--web.listen-address={address}", *options]
     with subprocess.Popen(argv) as process, httpx.Client(base_url=f"http://{address}", timeout=60) as client:
         try:
-            until(lambda: process.poll() is not None or client.get("/-/ready").is_success)
+            until(lambda: process.poll() is not None or is_ready(client))
             assert process.poll() is None, "it has refused the configuration"
             yield client
         finally:
             process.kill()
-
-
-def until(look: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + TIME_LIMIT
-    while time.monotonic() < deadline:
-        with suppress(httpx.TransportError):
-            if found := look():
-                return found
-        time.sleep(0.2)
-    pytest.fail("It did not happen in time.")
 
 
 @pytest.mark.parametrize(("section", "jobs"), [("Nodes, guests and updates", 2), ("Schedules and rollouts", 1)])

@@ -36,6 +36,7 @@ from tests.support import processes, served_page
 from tests.support.containers import need_real_containers
 from tests.support.job_contract import supervisors
 from tests.support.served_page import ONE
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -255,7 +256,7 @@ def test_container_frozen_mid_script_gives_unknown(lab: Lab, job_dir: Path) -> N
     begun = container.rootfs / "srv/begun"
     begun.unlink(missing_ok=True)
     one = order("echo x >/srv/begun; sleep 4545 & sleep 4545; echo x >/srv/after", Plan(), seconds=5)
-    freezer = threading.Thread(target=lambda: (wait_for(begun.exists, "the script runs"), freeze(container)))
+    freezer = threading.Thread(target=lambda: (until(begun.exists, "the script runs"), freeze(container)))
     freezer.start()
     try:
         result = go(job_dir, one, choose=impatient)
@@ -268,7 +269,7 @@ def test_container_frozen_mid_script_gives_unknown(lab: Lab, job_dir: Path) -> N
     assert result.report is not None
     assert result.report.left_in == "running"
     assert len(frozen) == 2, "the script and its child stand still"
-    wait_for(lambda: living("sleep\0004545") == [], "the script's own limit ends it", 20)
+    until(lambda: living("sleep\0004545") == [], "the script's own limit ends it")
     assert not (container.rootfs / "srv/after").exists()
     assert go(job_dir, order(LIST, Plan())).outcome == "ok"
 
@@ -290,13 +291,6 @@ def impatient(vmid: int | None, environ: Mapping[str, str]) -> Lxc:
         return run(argv, timeout=min(timeout, 2.0), grace=1.0, **more)
 
     return Hasty(vmid or 0, environ, soon)
-
-
-def wait_for(true: Callable[[], object], what: str, seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < end, f"not within {seconds} s: {what}"
-        time.sleep(0.05)
 
 
 @pytest.mark.rows("F8", "F15")

@@ -1,7 +1,6 @@
 """A whole machine on which the agent is installed and runs under the units of ``packaging/``."""
 
 import json
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,6 +10,7 @@ from nanny_ops.lab.images.apt_repository import MOUNTED_AT, demo_repository, sou
 from nanny_ops.lab.images.deb import Deb, build
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 #: Where the image of a container lies in a machine, and where its lab does: in memory, for a layer cannot lie on
 #: another one. After a restart of the machine it is gone.
@@ -74,10 +74,7 @@ class AgentNode:
 
     def wait(self, true: Callable[[], object], what: str, seconds: float = PATIENCE) -> None:
         """Wait until something holds; ``what`` names it in the message of a failure."""
-        ends = time.monotonic() + seconds
-        while not true():
-            assert time.monotonic() < ends, f"not within {seconds:.0f} s: {what}\n{self.told()}"
-            time.sleep(0.2)
+        until(true, what, seconds=seconds, pause=0.2, log=self.told)
 
     def told(self) -> str:
         """Return the ends of the journals, for the message of a failure."""

@@ -1,8 +1,6 @@
 """Scripts of root's on a machine or in its container, for tests that need no terminal."""
 
 import json
-import time
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -28,10 +26,3 @@ class Shell:
 
     def ask(self, command: str) -> Any:
         return json.loads(self(f"nanny-ops {command} --json"))
-
-
-def await_that(holds: Callable[[], bool], what: str) -> None:
-    ends = time.monotonic() + REPORT
-    while not holds():
-        assert time.monotonic() < ends, what
-        time.sleep(3)

@@ -10,12 +10,13 @@ from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
 from tests.machines import new_cluster
 from tests.machines.conftest import need_machines
-from tests.machines.root_shell import Shell, await_that
+from tests.machines.root_shell import REPORT, Shell
 from tests.support.built import built_release
 from tests.support.machines.system_container import POOL, POOL_SIZE, TEMPLATE
 from tests.support.molecule.testbed import Testbed
 from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
 from tests.support.tiers import SUITES
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(3600)]
 NODE, EMAIL, CONTAINER, GUEST, FILES = "pve1", "you@example.com", 100, 101, "/srv/dist"
@@ -48,20 +49,45 @@ def test_a_new_lease_is_followed_announced_and_taken_over(tmp_path_factory: pyte
         leases, former = testbed.proxmox.cluster.guests[CONTAINER].behaviour.leases, plane("hostname -I").strip()
         leases["eth0"] = f"{former}/24"
         plane(f"{trust}; nanny-ops notification add me --mail {EMAIL} --server {new_cluster.MAIL_SERVER}")
-        await_that(lambda: json.loads(node(FOUND)).get("vmid") == CONTAINER, "the agent notes the container")
+        until(
+            lambda: json.loads(node(FOUND)).get("vmid") == CONTAINER,
+            "the agent notes the container",
+            seconds=REPORT,
+            pause=3,
+        )
         trusted = node("cat /etc/nanny-ops/agent.toml /etc/nanny-ops/ca.pem")
 
         mailbox.mails.clear()
         node(OTHER_POOL)
         new = str(node.machine.network.interface(POOL + POOL_SIZE).ip)
-        await_that(lambda: plane("hostname -I").split() == [new], "the container has only its new lease")
+        until(
+            lambda: plane("hostname -I").split() == [new],
+            "the container has only its new lease",
+            seconds=REPORT,
+            pause=3,
+        )
         leases["eth0"] = f"{new}/24"
-        await_that(lambda: json.loads(node(FOUND))["address"] == new, "the agent finds the control plane")
+        until(
+            lambda: json.loads(node(FOUND))["address"] == new,
+            "the agent finds the control plane",
+            seconds=REPORT,
+            pause=3,
+        )
         log = "journalctl --unit=nanny-agent --output=cat"
-        await_that(lambda: "event=link_up" in node(log).partition("event=control_plane_moved")[2], "it has its link")
+        until(
+            lambda: "event=link_up" in node(log).partition("event=control_plane_moved")[2],
+            "it has its link",
+            seconds=REPORT,
+            pause=3,
+        )
         assert node("cat /etc/nanny-ops/agent.toml /etc/nanny-ops/ca.pem") == trusted
         assert new in node("nanny-agent status")
-        await_that(lambda: any("address changed" in mail["Subject"] for mail in mailbox.mails), "it is announced")
+        until(
+            lambda: any("address changed" in mail["Subject"] for mail in mailbox.mails),
+            "it is announced",
+            seconds=REPORT,
+            pause=3,
+        )
         (mail,) = (mail for mail in mailbox.mails if "address changed" in mail["Subject"])
         text = mail.get_body(("plain",)).get_content()
         assert (f"https://{new}:8443/console" in text, f"https://{former}:" in text) == (True, False)

@@ -3,7 +3,6 @@
 import json
 import os
 import secrets
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,12 +20,11 @@ from tests.machines.conftest import need_machines
 from tests.support.built import built_package
 from tests.support.machines.file_tree import differences, of_system
 from tests.support.machines.tls_proxy import TlsProxy
-from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.machine
 SUITES = ("bookworm", "trixie")
 OLD, NEW = version_of(), "9.0.1"
-WITHIN = TIME_LIMIT
 DISTRIBUTIONS = "import importlib.metadata as m; print(sorted((d.name, d.version) for d in m.distributions()))"
 JOB = """#!/bin/sh
 touch /run/job-began
@@ -90,13 +88,6 @@ class Node:
         """Return an operation as it stands."""
         found: dict[str, Any] = self.operator.get(f"/api/patches/{operation_id}").json()
         return found
-
-    def until(self, true: Any, what: str) -> None:
-        """Wait until something holds."""
-        ends = time.monotonic() + WITHIN
-        while not true():
-            assert time.monotonic() < ends, f"not within {WITHIN:.0f} s: {what}\n{self.journal()}"
-            time.sleep(0.3)
 
     def journal(self) -> str:
         """Return the end of the machine's journal."""
@@ -162,7 +153,7 @@ def test_packaged_agent_registers_with_a_token_and_reports(node: Node) -> None:
     node.machine.must("systemctl", "enable", "--now", "nanny-agent")
     assert node.state("nanny-agent.service") == "active"
     newest = f"/api/agent/{node.identity()}/metrics/latest"
-    node.until(lambda: node.operator.get(newest).status_code == 200, "a report arrives")
+    until(lambda: node.operator.get(newest).status_code == 200, "a report arrives", log=node.journal)
     assert node.seen()["health_status"] == "healthy"
 
 
@@ -188,7 +179,11 @@ def begin_job(node: Node) -> str:
     """Order a job that goes on until it is let go, wait until it runs, and return its order."""
     node.machine.must("rm", "-f", "/run/job-began", "/run/job-may-end")
     job = order(node, JOB)
-    node.until(lambda: node.machine.run(["test", "-e", "/run/job-began"]).exit_code == 0, f"{node.operation(job)}")
+    until(
+        lambda: node.machine.run(["test", "-e", "/run/job-began"]).exit_code == 0,
+        f"{node.operation(job)}",
+        log=node.journal,
+    )
     return job
 
 
@@ -200,7 +195,11 @@ def end_job(node: Node, job: str) -> None:
 
 def await_end(node: Node, job: str) -> None:
     """Wait for the ordinary end of a job."""
-    node.until(lambda: node.operation(job)["status"] not in ("pending", "delivered", "running"), "the job ends")
+    until(
+        lambda: node.operation(job)["status"] not in ("pending", "delivered", "running"),
+        "the job ends",
+        log=node.journal,
+    )
     ended = node.operation(job)
     assert (ended["status"], ended["outcome"]) == ("completed", "nothing_to_do"), ended
 
@@ -212,7 +211,7 @@ def test_an_upgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
     assert node.machine.must("nanny-agent", "--version").strip() == f"nanny-agent {NEW}"
     assert node.state("nanny-agent.service") == "active"
     assert node.state("nanny-agent.service", "MainPID") != daemon, "the daemon is not the new version"
-    node.until(lambda: node.seen()["version"] == NEW, "the new version is seen")
+    until(lambda: node.seen()["version"] == NEW, "the new version is seen", log=node.journal)
     assert node.operation(job)["status"] == "running"
     end_job(node, job)
     assert node.identity() == identity
@@ -223,7 +222,7 @@ def test_an_upgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
 def test_downgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
     identity, job = node.identity(), begin_job(node)
     node.install(OLD, "--allow-downgrades")
-    node.until(lambda: node.seen()["version"] == OLD, "the old version is seen")
+    until(lambda: node.seen()["version"] == OLD, "the old version is seen", log=node.journal)
     end_job(node, job)
     assert node.identity() == identity
 
@@ -236,7 +235,7 @@ def test_an_upgrade_that_lost_its_power_is_finished_afterwards(node: Node) -> No
     node.machine.must("sync")
     node.machine.cut_power()
     node.machine.boot()
-    node.until(lambda: node.seen()["version"] == NEW, "what was unpacked works already")
+    until(lambda: node.seen()["version"] == NEW, "what was unpacked works already", log=node.journal)
     node.machine.must("dpkg", "--configure", "--pending", timeout=120)
     assert node.machine.must("dpkg", "--audit") == ""
     assert (node.state("nanny-agent.service"), node.identity()) == ("active", identity)
@@ -248,7 +247,7 @@ def test_a_job_of_the_agent_can_upgrade_the_agent(node: Node) -> None:
     node.machine.put(node.packages[NEW], "/root/agent.deb")
     await_end(node, order(node, UPGRADE))
     assert node.machine.must("nanny-agent", "--version").strip() == f"nanny-agent {NEW}"
-    node.until(lambda: node.seen()["version"] == NEW, "the new version is seen")
+    until(lambda: node.seen()["version"] == NEW, "the new version is seen", log=node.journal)
     assert node.machine.must("dpkg", "--audit") == ""
 
 
@@ -269,9 +268,13 @@ def test_remove_keeps_the_identity_and_job_for_a_reinstall(node: Node) -> None:
     assert node.machine.run(["find", "/opt/nanny-agent"]).exit_code != 0, "something is left in /opt"
     assert node.identity() == identity
     node.machine.must("touch", "/run/job-may-end")
-    node.until(lambda: not node.machine.must("systemctl", "list-units", "--plain", "--no-legend", "nanny-job-*"), "end")
+    until(
+        lambda: not node.machine.must("systemctl", "list-units", "--plain", "--no-legend", "nanny-job-*"),
+        "end",
+        log=node.journal,
+    )
     node.install(NEW)
-    node.until(lambda: node.seen()["version"] == NEW, "the agent is there again")
+    until(lambda: node.seen()["version"] == NEW, "the agent is there again", log=node.journal)
     end_job(node, job)
     assert node.identity() == identity
 

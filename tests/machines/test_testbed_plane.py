@@ -6,8 +6,7 @@ import signal
 import ssl
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -20,19 +19,12 @@ from tests.support import processes
 from tests.support.molecule import testbed_keeper
 from tests.support.molecule.testbed_keeper import OWNER, Process
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 PLAN = b'{"machines": [{"name": "one", "image": "bookworm"}, {"name": "two", "image": "bookworm"}]}'
 SMALL = b'{"machines": [{"name": "one", "image": "bookworm"}], "control_plane": false}'
 REACH = "import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), 10).close()"
-
-
-def until(true: Callable[[], object]) -> None:
-    """Wait a minute at most until something holds."""
-    ends = time.monotonic() + 60
-    while not true():
-        assert time.monotonic() < ends
-        time.sleep(0.2)
 
 
 def start(directory: Path, plan: bytes, environ: Mapping[str, str] = os.environ) -> dict[str, Any]:

@@ -92,7 +92,7 @@ class Site:
 
     def end_of(self, operation: str) -> dict[str, Any]:
         """Wait for an operation's end."""
-        self.node.wait(lambda: self.look(operation)["status"] in ENDED, f"the end of {self.look(operation)}", 120)
+        self.node.wait(lambda: self.look(operation)["status"] in ENDED, f"the end of {self.look(operation)}")
         return self.look(operation)
 
     def has(self, trace: str) -> bool:

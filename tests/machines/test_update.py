@@ -2,9 +2,8 @@
 
 import io
 import os
-import time
 import zipfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -22,13 +21,12 @@ from tests.integration.control.conftest import make_server, sign_in
 from tests.machines.conftest import need_machines
 from tests.support.built import EPOCH, built_wheelhouse
 from tests.support.machines.tls_proxy import TlsProxy
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.machine
 OLD, NEW, BAD = "9.0.0", "9.0.1", "9.0.2"
 #: What makes a release that installs and passes its self-test, and ends at each start.
 CRASH = "\n\nasync def run_until_signal(settings: object, world: object) -> None:\n    raise SystemExit(1)\n"
-#: Seconds for an update with three failed starts.
-WITHIN = 180.0
 #: Waiting less for restarts is all that differs from the shipped units.
 DROP_INS = "/etc/systemd/system/nanny-agent.service.d"
 POLICY = 'operations = ["patch", "update"]\n'
@@ -65,7 +63,7 @@ class Site:
         placed = self.operator.post("/api/updates", json=asked)
         assert placed.status_code == 201, placed.text
         path = f"/api/updates/{placed.json()['id']}"
-        self.until(lambda: self.operator.get(path).json()["finished_at"], f"the update to {version} ends")
+        until(lambda: self.operator.get(path).json()["finished_at"], f"the update to {version} ends", log=self.journal)
         found: dict[str, Any] = self.operator.get(path).json()
         return found
 
@@ -78,13 +76,6 @@ class Site:
     def versions(self) -> set[str]:
         """Return which versions lie on the disk."""
         return {name.partition("-")[0] for name in self.machine.must("ls", "/opt/nanny-agent/versions").split()}
-
-    def until(self, true: Callable[[], object], what: str) -> None:
-        """Wait until something holds."""
-        ends = time.monotonic() + WITHIN
-        while not true():
-            assert time.monotonic() < ends, f"not within {WITHIN:.0f} s: {what}\n{self.journal()}"
-            time.sleep(0.5)
 
     def journal(self) -> str:
         """Return the end of the machine's journal."""

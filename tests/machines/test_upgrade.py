@@ -12,13 +12,14 @@ from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
 from tests.machines import new_cluster
 from tests.machines.conftest import need_machines
-from tests.machines.root_shell import Shell, await_that
+from tests.machines.root_shell import REPORT, Shell
 from tests.support import released
 from tests.support.built import built_release
 from tests.support.machines.system_container import TEMPLATE
 from tests.support.molecule.testbed import Testbed
 from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
 from tests.support.tiers import SUITES
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(3600)]
 PLANE, NODE, EMAIL, PASSWORD = "ops.example.com", "pve1", "you@example.com", "only for this test"
@@ -86,7 +87,12 @@ def binds_of(version: str, new: Path, scratch: Path, *builds: tuple[str, ...]) -
 
 def fill(plane: Shell) -> None:
     """Give a control plane a patch, a hold, a token and a setting."""
-    await_that(lambda: FIRST in [guest["vmid"] for guest in plane.ask("guest list")], "the agent reports its guests")
+    until(
+        lambda: FIRST in [guest["vmid"] for guest in plane.ask("guest list")],
+        "the agent reports its guests",
+        seconds=REPORT,
+        pause=3,
+    )
     plane(f"""
         nanny-ops patch run --guest {FIRST} --apply --watch
         nanny-ops exception add nanny-demo-lib --reason 'Not before the audit'
@@ -122,7 +128,12 @@ def assert_new_agent_patches(plane: Shell, node: Shell) -> None:
     """The agent is the new build, and patches a guest without the package that the old release has held."""
     offered = node(f"tar -xOf {NEW}/*.tar --wildcards '*.deb' >new.deb; dpkg-deb --info new.deb md5sums")
     assert node("dpkg-query --control-show nanny-agent md5sums") == offered
-    await_that(lambda: [agent["problems"] for agent in plane.ask("agent list")] == [[]], "the agent misses nothing")
+    until(
+        lambda: [agent["problems"] for agent in plane.ask("agent list")] == [[]],
+        "the agent misses nothing",
+        seconds=REPORT,
+        pause=3,
+    )
     plane(f"nanny-ops patch run --guest {SECOND} --apply --protect require-snapshot --watch")
     query = "dpkg-query --show --showformat='${Version} ' nanny-demo-lib nanny-demo-web"
     (lib, web), (held, patched) = (node(f"pct exec {vmid} -- {query}").split() for vmid in (FIRST, SECOND))

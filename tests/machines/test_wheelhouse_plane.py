@@ -2,7 +2,6 @@
 
 import json
 import os
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -18,6 +17,7 @@ from release.wheelhouse import build
 from tests.machines.conftest import need_machines
 from tests.support.built import EPOCH
 from tests.support.tiers import SUITES
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.machine, pytest.mark.one_debian]
 VERSION = "9.0.0"
@@ -88,12 +88,9 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plane]:
 
 
 def await_answer(machine: SystemdMachine) -> None:
-    """Wait a minute at most until the control plane is asked."""
-    ends = time.monotonic() + 60
+    """Wait until the control plane answers."""
     ready = ["python3", "-c", f"import urllib.request as r; r.urlopen('{URL}/health/ready', timeout=5)"]
-    while machine.run(ready).exit_code:
-        assert time.monotonic() < ends
-        time.sleep(0.5)
+    until(lambda: machine.run(ready).exit_code == 0, pause=0.5)
 
 
 def test_service_user_can_read_but_not_write_the_installation(plane: Plane) -> None:

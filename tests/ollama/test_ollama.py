@@ -22,7 +22,7 @@ from nanny_ops.control.llm.prompt import build_prompt
 from nanny_ops.control.llm.provider import Prompt
 from nanny_ops.errors import ModelMisconfigured
 from nanny_ops.protocol.investigation import ChatMessage
-from tests.e2e.site import until
+from tests.support.waiting import until
 from tests.unit.control.investigations.site import Site
 
 HOST = "127.0.0.1:11434"
@@ -48,7 +48,7 @@ def ollama(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
         subprocess.Popen(["ollama", "serve"], env=env, stdout=log, stderr=log) as server,
     ):
         try:
-            until(answers, "Ollama", 120)
+            until(answers, "Ollama")
             source = Path(os.environ["NANNY_TEST_MODEL"]).resolve()
             for name, size in CONTEXTS.items():
                 (home / name).write_text(f"FROM {source}\nPARAMETER num_ctx {size}\nPARAMETER num_thread 1\n")

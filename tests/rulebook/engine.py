@@ -3,7 +3,6 @@
 import os
 import signal
 import subprocess
-import time
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
@@ -12,13 +11,11 @@ import psutil
 import yaml
 
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 
 #: Where ./run test rulebook puts what requirements/rulebook.txt locks.
 BIN = ROOT / ".cache/rulebook/bin"
 COLLECTIONS = ROOT / "ansible/collections"
-#: Seconds for the engine to be ready: Java and three programs of Ansible start, on cores that others keep busy.
-READY = 120.0
-PAUSE = 0.05
 #: What the plays do: they say that they began and that they ended, and wait in between while there is a file "hold";
 #: each line is one write, so that a kill leaves it whole or away. Then they hold a package back, which is found there
 #: when it is done again.
@@ -95,7 +92,7 @@ class Engine:
         with self._log.open("ab") as log:
             began = log.tell()
             self._process = subprocess.Popen(argv, env=environ, cwd=self.home, stdout=log, stderr=log)
-        self.await_that(lambda: b"Waiting for events" in self._log.read_bytes()[began:], "the engine is ready", READY)
+        self.await_that(lambda: b"Waiting for events" in self._log.read_bytes()[began:], "the engine is ready")
 
     def kill(self, plays: bool) -> None:
         """Kill it, with the plays that it runs as a power cut does, or alone."""
@@ -133,14 +130,17 @@ class Engine:
         else:
             (self.home / "hold").unlink()
 
-    def await_that(self, true: Callable[[], object], what: str, deadline: float = 180.0) -> None:
-        """Wait until something holds."""
-        ends = time.monotonic() + deadline
-        while not true():
-            assert time.monotonic() < ends, f"not within {deadline:.0f} s: {what}\n{self.did()}\n{self.log()[-6000:]}"
+    def await_that(self, true: Callable[[], object], what: str) -> None:
+        """Wait until something holds, but no longer than the engine lives."""
+
+        def holds() -> bool:
+            if true():
+                return True
             ended = self._process is not None and self._process.poll() is not None
             assert not ended, f"the engine has ended:\n{self.log()[-6000:]}"
-            time.sleep(PAUSE)
+            return False
+
+        until(holds, what, log=lambda: f"{self.did()}\n{self.log()[-6000:]}")
 
     def log(self) -> str:
         """Return all it has said."""

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import time
 import uuid
 from collections.abc import Callable, Iterator
 from datetime import timedelta
@@ -20,6 +19,7 @@ from nanny_ops.protocol.text.clock import now
 from nanny_ops.protocol.text.sse import Reader
 from tests.integration.control.conftest import Server, client_of, make_server
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 from tests.unit.control import batch_site
 
 #: A question that needs a tool, one that needs none, and one that proposes an action.
@@ -52,14 +52,6 @@ def token_of(client: httpx.Client) -> str:
     return client.headers["Authorization"].removeprefix("Bearer ")
 
 
-def wait_for(condition: Callable[[], object]) -> None:
-    """Return once a condition holds."""
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-
-
 @contextlib.contextmanager
 def holding(server: Server, point: str, question: str = QUESTION) -> Iterator[Callable[[], None]]:
     """Pause the runs of a question at a point; yield a function that waits until one is there."""
@@ -67,7 +59,7 @@ def holding(server: Server, point: str, question: str = QUESTION) -> Iterator[Ca
     reached.unlink(missing_ok=True)
     hold.write_text(question)
     try:
-        yield lambda: wait_for(reached.exists)
+        yield lambda: until(reached.exists)
     finally:
         hold.unlink()
 

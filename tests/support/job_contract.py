@@ -4,7 +4,6 @@ A test module takes it by a subclass of :class:`JobContract` with a fixture ``be
 """
 
 import hashlib
-import time
 from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
@@ -27,6 +26,7 @@ from nanny_ops.machine.interface.verbs import (
 from nanny_ops.protocol.signature import encode, script_message
 from tests.support import processes
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 KEY = Ed25519PrivateKey.from_private_bytes(b"k" * 32)
 PUBLIC = encode(KEY.public_key().public_bytes_raw())
@@ -78,11 +78,12 @@ class Bench(Protocol):
 
 def wait(bench: Bench, *phases: JobPhase, job_id: str = "op-1") -> JobState:
     """Wait until a job stands so."""
-    ends = time.monotonic() + LONG
-    while (state := bench.ask(GetJob(job_id=job_id))).phase not in phases:
-        assert time.monotonic() < ends, f"still {state.phase}"
-        time.sleep(0.05)
-    return state
+
+    def reached() -> JobState | None:
+        state = bench.ask(GetJob(job_id=job_id))
+        return state if state.phase in phases else None
+
+    return until(reached, log=lambda: bench.ask(GetJob(job_id=job_id)))
 
 
 def supervisors(directory: Path) -> list[int]:

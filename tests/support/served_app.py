@@ -4,7 +4,7 @@ import json
 import secrets
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
@@ -25,6 +25,7 @@ from nanny_ops.control.support.limit import Limits
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import make_server
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 PATIENCE = TIME_LIMIT
 #: The one authorized origin; nothing connects to it.
@@ -79,13 +80,6 @@ class ServedApp:
             yield socket
 
 
-def wait_for(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-
-
 def send(socket: ClientConnection, kind: str, **payload: Any) -> None:
     socket.send(json.dumps({"type": kind, "payload": payload}))
 
@@ -98,7 +92,7 @@ def receive(socket: ClientConnection) -> Frame:
     return frame
 
 
-def until(socket: ClientConnection, kind: str = "agent_completed") -> list[Frame]:
+def receive_up_to(socket: ClientConnection, kind: str = "agent_completed") -> list[Frame]:
     frames = [receive(socket)]
     while frames[-1]["type"] != kind:
         frames.append(receive(socket))
@@ -125,7 +119,7 @@ def serve_app(data_dir: Path, **env: str) -> Iterator[ServedApp]:
     thread = threading.Thread(target=server.run, args=([listener],), daemon=True)
     thread.start()
     try:
-        wait_for(lambda: server.started and app.state.control.phase == "ready")
+        until(lambda: server.started and app.state.control.phase == "ready")
         with httpx.Client(base_url=settings.address, timeout=PATIENCE) as http:
             yield ServedApp(settings.address, app, app.state.control, http)
     finally:

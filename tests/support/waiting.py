@@ -9,21 +9,30 @@ from typing import TypeVar
 from tests.support.processes import TIME_LIMIT
 
 T = TypeVar("T")
-#: Seconds between two looks. The pause begins short and doubles, so a quick event costs no time and a slow one no CPU.
-FIRST_PAUSE, LONGEST_PAUSE = 0.01, 0.5
+#: Seconds between two looks. The pause grows by a tenth, so a quick event costs no time and a slow one little CPU.
+FIRST_PAUSE, GROWTH, LONGEST_PAUSE = 0.01, 1.1, 0.5
 
 
-def until(look: Callable[[], T], what: str = "", *, seconds: float = TIME_LIMIT) -> T:
+def until(
+    look: Callable[[], T],
+    what: str = "",
+    *,
+    seconds: float = TIME_LIMIT,
+    pause: float = FIRST_PAUSE,
+    log: Callable[[], object] = str,
+) -> T:
     """Call ``look`` until it returns something true, and return that.
 
-    ``what`` names the awaited event in the failure. The limit only stops a test that hangs: raise it for work that takes
-    minutes, and never lower it, since a short limit measures the machine.
+    A failure names the awaited event by ``what``, and adds what ``log`` returns then. Give a longer ``pause`` where
+    each look is dear. The limit only stops a test that hangs, so raise it for work that takes minutes. A short limit
+    measures the machine: lower it only where the event would come anyway later, for another reason than the tested one.
     """
-    ends, pause = time.monotonic() + seconds, FIRST_PAUSE
+    ends = time.monotonic() + seconds
     while not (seen := look()):
-        assert time.monotonic() < ends, _overdue(look, what, seconds)
+        assert time.monotonic() < ends, f"{_overdue(look, what, seconds)}\n{log()}"
         time.sleep(pause)
-        pause = min(2 * pause, LONGEST_PAUSE)
+        if pause < LONGEST_PAUSE:
+            pause *= GROWTH
     return seen
 
 

@@ -3,7 +3,8 @@
 import pytest
 
 from nanny_ops.protocol.operation import ENDED
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 
@@ -18,7 +19,7 @@ def test_a_container_and_its_node_are_checked_under_a_policy_without_upgrades(si
     for guest in (vmid, ""):
         placed = http.post("/api/orders", json={"kind": "readiness", "agent_id": agent_id, "vmid": guest})
         address = f"/api/orders/{placed.raise_for_status().json()['id']}"
-        until(lambda at=address: http.get(at).json()["status"] in ENDED, "the end of the check", 300.0, LONG_PAUSE)
+        until(lambda at=address: http.get(at).json()["status"] in ENDED, "the end of the check")
         assert http.get(address).json()["outcome"] == "ok", http.get(address).text
     container, node = rows()[f"lxc:{vmid}"]["readiness"], rows()["host"]["readiness"]
     texts = [check["text"] for check in container["checks"] if check["level"] == "blocker"]

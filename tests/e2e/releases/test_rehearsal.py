@@ -15,10 +15,11 @@ import pytest
 from nanny_ops.lab.images.apt_repository import AptRepository
 from nanny_ops.lab.images.deb import Deb
 from tests.e2e.agent_process import keepers
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
 from tests.support.rehearsal_lab import allow_clones, clones, leftovers
 from tests.support.release_lab import ANY_PHP, DATA, ReleaseGuest, release_lab
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 
 #: Seconds for a rehearsed patch, most of which watches the clone and the guest.
 PATCH = 1500
@@ -120,7 +121,7 @@ def test_a_good_patch_reaches_the_original_with_the_version_of_the_clone_and_can
 def test_no_clone_is_left_when_agent_and_job_are_killed_while_it_runs(site: Site) -> None:
     guest, agent, lab = offer(site, GOOD), site.post.agent, site.lab
     before, order = state(guest), site.order(rehearse=True)
-    until(lambda: any(lab.power.container(vmid).pid() for vmid in clones(lab)), "the clone runs", PATCH, LONG_PAUSE)
+    until(lambda: any(lab.power.container(vmid).pid() for vmid in clones(lab)), "the clone runs", seconds=PATCH)
     agent.kill()
     for pid in keepers(agent.state_dir / "jobs" / order["id"]):
         os.kill(pid, signal.SIGKILL)
@@ -150,7 +151,7 @@ def test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updat
     def targets() -> list[dict[str, Any]]:
         return list(site.rows(f"/api/rollouts/{rollout['id']}/targets"))
 
-    until(lambda: targets()[0]["state"] not in {"pending", "running"}, "the guest is done", 2 * PATCH - 300, LONG_PAUSE)
+    until(lambda: targets()[0]["state"] not in {"pending", "running"}, "the guest is done", seconds=2 * PATCH - 300)
     (target,) = targets()
     assert (target["state"], site.look(target["orders"]["first_patch"])["outcome"]) == ("succeeded", "rolled_back")
     assert guest.sh(f"dpkg-query -W {PACKAGE} site-theme site-tools") == f"{before}\nsite-theme\t2\nsite-tools\t2"

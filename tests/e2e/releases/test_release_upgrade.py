@@ -10,9 +10,10 @@ import pytest
 
 from nanny_ops.machine.release import readiness
 from nanny_ops.protocol.readiness import ServiceTrial
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
 from tests.support.release_lab import ANY_PHP, DATA, OLD_PHP, ReleaseGuest, add_guest, release_lab
 from tests.support.shells import SHELLS, lent
+from tests.support.waiting import until
 
 #: Seconds for an upgrade; it takes a tenth of that on an idle machine.
 UPGRADE = 2400
@@ -94,7 +95,7 @@ def test_a_guest_is_upgraded_and_serves_its_data_though_the_agent_is_killed_mean
     code, said = typed(site, "release-upgrade", "run", str(guest.vmid), "--yes", "--no-wait")
     assert code == 0, said
     order_id, sources = said.split()[0], site.container(guest.vmid).rootfs / "etc/apt/sources.list"
-    until(lambda: "trixie" in sources.read_text() or site.look(order_id)["outcome"], "new sources", UPGRADE, LONG_PAUSE)
+    until(lambda: "trixie" in sources.read_text() or site.look(order_id)["outcome"], "new sources", seconds=UPGRADE)
     agent.kill()
     agent.start()
     code, said = typed(site, "patch", "watch", order_id)

@@ -10,10 +10,11 @@ from nanny_ops.lab.images.apt_repository import AptRepository
 from nanny_ops.lab.images.deb import Deb, build
 from nanny_ops.protocol.release_upgrade import REPAIRS
 from tests.e2e.releases.test_release_upgrade import UPGRADE, typed
-from tests.e2e.site import LONG_PAUSE, Site, until
+from tests.e2e.site import Site
 from tests.support.rehearsal_lab import allow_clones, leftovers
 from tests.support.release_lab import ANY_PHP, DATA, ReleaseGuest, add_guest, release_lab
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.lxc, pytest.mark.timeout(UPGRADE + 300)]
 (DOCUMENTED,) = re.findall(r"```sh\n(#!/bin/sh\n.*?)```", (ROOT / "docs/release-upgrades.md").read_text(), re.DOTALL)
@@ -69,7 +70,7 @@ def test_an_upgrade_waits_twice_for_a_repair_by_hand_and_outlives_its_agent(site
     order_id = site.rows("/api/patches")[0]["id"]
     site.post.agent.kill()
     site.post.agent.start()
-    until(lambda: site.look(order_id)["repair_wait"], "it still waits", UPGRADE, LONG_PAUSE)
+    until(lambda: site.look(order_id)["repair_wait"], "it still waits", seconds=UPGRADE)
 
     guest.sh("cp /root/dovecot-2.4.conf /etc/dovecot/dovecot.conf")
     code, said = typed(site, "release-upgrade", "continue", name)
@@ -90,7 +91,7 @@ def test_an_upgrade_that_waits_is_rolled_back_without_its_agent(site: Site, gues
     order = site.rows("/api/patches")[0]
     site.post.agent.kill()
     result = site.post.agent.state_dir / "jobs" / order["id"] / "result.json"
-    until(result.exists, "the job has ended", UPGRADE, LONG_PAUSE)
+    until(result.exists, "the job has ended", seconds=UPGRADE)
     assert (guest.release(), guest.page(), guest.sh("dpkg --audit")) == ("12", f"8.2: {DATA}", "")
     site.post.agent.start()
     ended = site.wait_for(order)

@@ -8,9 +8,8 @@ import json
 import os
 import subprocess
 import sys
-import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -21,6 +20,7 @@ from nanny_ops.lab.guests.registry import ADDRESS, FOLDER
 from nanny_ops.lab.images.image import cache_dir
 from tests.support.docker_lab import READY, DockerGuest
 from tests.support.next_version import next_version
+from tests.support.waiting import until
 
 COMPOSE = f"services:\n  web: {{image: '{ADDRESS}/app', network_mode: none}}\n"
 VERSION = "org.opencontainers.image.version"
@@ -70,13 +70,6 @@ def boot(opened: Site, vmid: int, image: Path) -> DockerGuest:
     return guest
 
 
-def until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 2 * START
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(5)
-
-
 def play(opened: AskingSite, guests: list[DockerGuest]) -> dict[str, Any]:
     registry, chosen = guests[0].registry, [word for guest in guests for word in ("--vmid", str(guest.vmid))]
     registry.push("app:latest", "echo one; exec sleep 9999", other_platform="x", Labels={VERSION: "1.0"})
@@ -86,11 +79,13 @@ def play(opened: AskingSite, guests: list[DockerGuest]) -> dict[str, Any]:
         opened.await_report(guest.vmid)
     second = registry.push("app:latest", "echo two; exec sleep 9999", other_platform="x", Labels={VERSION: "2.0"})
     opened.read("patch", "run", *chosen, "--wait")
-    until(lambda: all(row["newest_version"] for row in opened.read("image", "list")))
+    until(lambda: all(row["newest_version"] for row in opened.read("image", "list")), seconds=2 * START, pause=5)
     seen = {"second": second, "before": opened.read("image", "list")}
     rings = ["--ring", f"name={opened.lab.cluster.guests[guests[0].vmid].name}", "--versions", "tested"]
     rollout = opened.read("rollout", "start", *chosen, *rings, "--apply", "--protect", "require-snapshot", "--images")
-    until(lambda: guests[0].sh("docker logs shop-web-1 2>&1 || true") == "two")  # its watch has yet to end
+    until(
+        lambda: guests[0].sh("docker logs shop-web-1 2>&1 || true") == "two", seconds=2 * START, pause=5
+    )  # its watch has yet to end
     registry.push("app:latest", "echo three; exec sleep 9999", other_platform="x")
     seen["moved_while"] = guests[1].sh("docker logs shop-web-1")
     ended = opened.command("rollout", "show", rollout["id"], "--watch")

@@ -2,7 +2,6 @@
 
 import asyncio
 import threading
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -14,6 +13,7 @@ from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
 from tests.support.event_source import load_source
+from tests.support.waiting import until
 
 OPENSSL = {"name": "openssl", "version": "3.0.15-1", "old_version": "3.0.14-1", "action": "upgrade", "security": True}
 
@@ -139,10 +139,8 @@ def test_the_source_of_events_misses_and_repeats_nothing(
 
 
 def wait_for_end(admin: httpx.Client, worker: Worker) -> None:
-    deadline = time.monotonic() + 60
-    while admin.get("/api/patches", params={"agent_id": worker.agent.id, "status": "completed"}).json()["total"] == 0:
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
+    query = {"agent_id": worker.agent.id, "status": "completed"}
+    until(lambda: admin.get("/api/patches", params=query).json()["total"])
 
 
 def heard(args: dict[str, Any], count: int) -> list[dict[str, Any]]:

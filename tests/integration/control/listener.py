@@ -3,7 +3,6 @@
 import json
 import socket
 import time
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -46,7 +45,7 @@ class Listener:
         self._chunked = False
         self.comments = 0
         self.fields: list[str] = []
-        head = self._until(b"\r\n\r\n", 10).decode().split("\r\n")
+        head = self._read_up_to(b"\r\n\r\n", 10).decode().split("\r\n")
         self.status = int(head[0].split()[1])
         self.headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in head[1:])}
         self._raw, self._bytes, self._chunked = self._bytes, b"", "transfer-encoding" in self.headers
@@ -66,7 +65,7 @@ class Listener:
         """Return the next event; TimeoutError when none comes, EOFError when the stream has ended."""
         deadline = time.monotonic() + timeout
         while True:
-            lines = self._until(b"\n\n", deadline - time.monotonic()).decode().split("\n")
+            lines = self._read_up_to(b"\n\n", deadline - time.monotonic()).decode().split("\n")
             self.comments += sum(line.startswith(":") for line in lines)
             fields = dict(line.split(": ", 1) for line in lines if line and not line.startswith(":"))
             if "data" in fields:
@@ -101,7 +100,7 @@ class Listener:
             size += len(piece)
         return size
 
-    def _until(self, mark: bytes, timeout: float) -> bytes:
+    def _read_up_to(self, mark: bytes, timeout: float) -> bytes:
         deadline = time.monotonic() + timeout
         while mark not in self._bytes:
             self._socket.settimeout(max(0.001, deadline - time.monotonic()))
@@ -152,13 +151,3 @@ def deliver(
         "stderr": ("stderr.txt", stderr, "text/plain"),
     }
     return agent.client.post(f"/api/patches/{operation_id}/results", files=files)
-
-
-def eventually(check: Callable[[], bool], seconds: float = 10) -> bool:
-    """Ask until it is so."""
-    deadline = time.monotonic() + seconds
-    while not check():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.05)
-    return True

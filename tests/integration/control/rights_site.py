@@ -16,7 +16,8 @@ from nanny_ops.protocol import signature
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.fakes.release import archive
-from tests.support.served_app import ServedApp, wait_for
+from tests.support.served_app import ServedApp
+from tests.support.waiting import until
 
 #: In the names of the team's things, and in what its machines have printed.
 OURS, PRINTED = "ourteam", "printedtext"
@@ -152,12 +153,12 @@ class Site:
 
     def played(self) -> str:
         key = self.post("playbook-runs", {"playbook": "hello", "check": True}, "admin")["id"]
-        wait_for(lambda: self.call("GET", f"playbook-runs/{key}")["ended_at"])
+        until(lambda: self.call("GET", f"playbook-runs/{key}")["ended_at"])
         return key
 
     def generated(self) -> str:
         key = self.post("generation/content", self.body("generation/content"))["job_id"]
-        wait_for(lambda: self.call("GET", f"generation/jobs/{key}")["status"] == "completed")
+        until(lambda: self.call("GET", f"generation/jobs/{key}")["status"] == "completed")
         return key
 
     def noticed(self) -> str:

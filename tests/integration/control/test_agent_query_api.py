@@ -11,10 +11,13 @@ import pytest
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from tests.integration.control.conftest import Agent, Server
-from tests.integration.control.test_token_api import own, until
+from tests.integration.control.test_token_api import own
 from tests.support import forked_program
+from tests.support.waiting import until
 
 Enrol = Callable[..., Agent]
+#: Seconds to wait for what the next reading of Proxmox VE, after five minutes, would bring anyway.
+BEFORE_NEXT_READING = 120
 
 
 @dataclass
@@ -72,7 +75,7 @@ def test_a_policy_that_was_changed_counts_for_the_next_order(node: Node) -> None
     placed = node.order()
     assert placed.status_code == 201, placed.text
     node.policy.write_text('modes = ["dry-run"]\n')  # nobody need order for it to be told
-    until(lambda: (node.told() or {})["modes"] == ["dry-run"], 15)
+    until(lambda: (node.told() or {})["modes"] == ["dry-run"], seconds=BEFORE_NEXT_READING)
     refused = node.order()
     assert refused.status_code == 409
 
@@ -109,5 +112,5 @@ def test_restored_privilege_is_detected_when_an_order_is_placed(node: Node, tmp_
         until(node.unread)
         lab.access.grants.extend(granted)
         assert node.order(mode="dry-run").status_code == 201
-        until(lambda: not node.unread(), 30)
+        until(lambda: not node.unread(), seconds=BEFORE_NEXT_READING)
         node.stop()

@@ -18,7 +18,8 @@ from nanny_ops.cli.operator.patching import patch
 from nanny_ops.cli.operator.scripts import script
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound, SettingsError, Unauthorized
 from tests.integration.control.conftest import PASSWORD, Agent, Server, email
-from tests.integration.control.listener import deliver, eventually, order
+from tests.integration.control.listener import deliver, order
+from tests.support.waiting import until
 
 Enrol = Callable[..., Agent]
 Call = Callable[..., Result]
@@ -118,7 +119,7 @@ def test_followed_order_prints_its_output_and_package_table(call: Call, enrol: E
 
 def _work(machine: Agent) -> None:
     path = f"/api/agent/{machine.id}/operations"
-    assert eventually(lambda: bool(machine.client.get(path).json()["items"]))
+    until(lambda: bool(machine.client.get(path).json()["items"]))
     operation = machine.client.get(path).json()["items"][0]["record"]["id"]
     machine.client.post(f"/api/operations/{operation}/ack", json={"state": "running"}).raise_for_status()
     said = {"text": "Reading package lists\n"}

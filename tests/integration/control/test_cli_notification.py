@@ -2,7 +2,6 @@
 
 import base64
 import json
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from nanny_ops.client.notification import PATH
 from nanny_ops.control.notifications.api import router
 from tests.fakes.receiver import serve_hook, serve_mail
 from tests.integration.control.conftest import Server, make_server, sign_in
+from tests.support.waiting import until
 
 Command = Callable[..., Result]
 
@@ -42,13 +42,6 @@ def command(plane: Server, api: httpx.Client, monkeypatch: pytest.MonkeyPatch) -
         api.delete(f"{PATH}/{target['id']}")
 
 
-def wait_for(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 90
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-
-
 def hold(api: httpx.Client, package: str, reason: str = "test") -> None:
     api.post("/api/package-exceptions", json={"package": package, "reason": reason}).raise_for_status()
 
@@ -58,7 +51,7 @@ def test_an_event_arrives_as_mail(api: httpx.Client, command: Command, tmp_path:
         (tmp_path / "url").write_text(f"{mailbox.url}\r\n", encoding="utf-16")
         assert command("add", "mail", "--url-file", str(tmp_path / "url"), "--rule", "all").exit_code == 0
         hold(api, "nginx", "größer <b>als</b>")
-        wait_for(lambda: "sent" in command("log", "mail").output)
+        until(lambda: "sent" in command("log", "mail").output)
     [mail] = mailbox.mails
     assert (mail["To"], mail["Subject"]) == ("ops@example.com", "[nanny-ops] nginx: hold added")
     assert "größer <b>als</b>" in mail.get_body(("plain",)).get_content()
@@ -83,11 +76,11 @@ def test_a_signed_webhook_survives_a_kill(plane: Server, api: httpx.Client, comm
         hook.status = 503
         assert "status 503" in str(command("test", "hook").exception)
         hold(api, "redis")
-        wait_for(lambda: any(item["error"] for item in api.get(f"{PATH}/hook/deliveries").json()["items"]))
+        until(lambda: any(item["error"] for item in api.get(f"{PATH}/hook/deliveries").json()["items"]))
         plane.kill()
         hook.status = 200
         plane.start()
-        wait_for(lambda: hook.accepted)
+        until(lambda: hook.accepted)
         assert command("test", "hook").output == "Sent a test message to hook.\n"
     assert [message["type"] for message in hook.accepted] == ["exception.added", "test"]
     assert all(post.is_signed_with(base64.b64decode(secret.removeprefix("whsec_"))) for post in hook.posts)

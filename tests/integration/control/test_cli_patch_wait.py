@@ -20,8 +20,9 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.errors import Unreachable
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.control.conftest import Agent, Server
-from tests.integration.control.listener import deliver, eventually
+from tests.integration.control.listener import deliver
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 
 PAGE = (ROOT / "docs/reference/cli.md").read_text()
 Enrol = Callable[..., Agent]
@@ -41,7 +42,7 @@ def run_unit(
 
     def report(agent: Agent, outcome: str) -> None:
         address = f"/api/patches?agent_id={agent.id}&status=pending"
-        assert eventually(lambda: bool(operator.get(address).json()["items"]), 90)
+        until(lambda: bool(operator.get(address).json()["items"]))
         key = operator.get(address).json()["items"][0]["id"]
         deliver(agent, key, success=outcome == "ok", outcome=outcome, reason="Why.").raise_for_status()
 

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.control.conftest import Server, sign_in
-from tests.support.served_app import close_code, receive, serve_app, until, wait_for
+from tests.support.served_app import close_code, receive, receive_up_to, serve_app
+from tests.support.waiting import until
 from tests.unit.control.conftest import emptied
 
 
@@ -23,9 +24,9 @@ def test_two_control_planes_share_runs_tickets_settings_and_sign_outs(tmp_path: 
                     assert receive(socket)["type"] == "connection_established"
                     assert client.head(f"/api/events/one?ticket={ticket}").status_code == 401
                     sent = client.post("/api/messages", json={"content": "How is the fleet?"}).json()
-                    assert until(socket)[-1]["payload"]["run_id"] == sent["run_id"]
+                    assert receive_up_to(socket)[-1]["payload"]["run_id"] == sent["run_id"]
                     client.post("/api/auth/logout")
                     assert close_code(socket) == 4000
-            wait_for(lambda: here.control.settings.max_thread_messages == 7)
+            until(lambda: here.control.settings.max_thread_messages == 7)
         finally:
             there.stop()

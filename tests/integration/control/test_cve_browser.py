@@ -8,7 +8,8 @@ from nanny_ops.protocol.text.clock import now
 from tests.fakes import advisory_feeds as feeds
 from tests.fakes.advisory_feeds import fixed, unfixed
 from tests.support.console import OpenConsole, check_page
-from tests.support.served_app import serve_app, wait_for
+from tests.support.served_app import serve_app
+from tests.support.waiting import until
 from tests.unit.control.advisories.site import A, B, C, CveSite, D, package, put_packages
 
 HOLES = {
@@ -47,4 +48,4 @@ def test_cve_risk_can_be_accepted_from_the_list(tmp_path: Path, open_console: Op
 
         database.write_now(lambda tx: put_packages(tx, "g101", OLD, now()))
         plane.control.bus.wake()
-        wait_for(lambda: plane.http.get(f"/api/cves/{C}", headers=admin).json()["targets"]["fix_available"] == 2)
+        until(lambda: plane.http.get(f"/api/cves/{C}", headers=admin).json()["targets"]["fix_available"] == 2)

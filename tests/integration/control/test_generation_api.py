@@ -10,11 +10,11 @@ import pytest
 
 from nanny_ops.protocol.documents.generation import ContentType
 from tests.integration.control.conftest import Server
-from tests.integration.control.test_cli_notification import wait_for
+from tests.support.waiting import until
 
 
 def ended(client: httpx.Client, path: str) -> dict[str, Any]:
-    wait_for(lambda: client.get(path).json()["completed_at"])
+    until(lambda: client.get(path).json()["completed_at"])
     return client.get(path).json()
 
 

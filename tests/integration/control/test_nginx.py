@@ -13,7 +13,8 @@ from websockets.sync.client import connect
 
 from tests.integration.control.conftest import PASSWORD, Server, email, make_server
 from tests.support import nginx
-from tests.support.served_app import PATIENCE, send, until, wait_for
+from tests.support.served_app import PATIENCE, receive_up_to, send
+from tests.support.waiting import until
 
 #: Seconds after which uvicorn closes idle connections unless it is told otherwise.
 USUAL_IDLE = 5
@@ -89,8 +90,8 @@ def test_a_websocket_comes_through_and_its_token_is_not_logged(site: Site) -> No
     trust = ssl.create_default_context(cafile=home / "authority.pem")
     with connect(url, ssl=trust, proxy=None, open_timeout=PATIENCE) as connection:
         send(connection, "user_message", text="How is the fleet?")
-        assert until(connection)[-1]["payload"]["status"] == "completed"
-    wait_for(lambda: "GET /ws" in (home / "access.log").read_text())
+        assert receive_up_to(connection)[-1]["payload"]["status"] == "completed"
+    until(lambda: "GET /ws" in (home / "access.log").read_text())
     assert login["access_token"] not in (home / "access.log").read_text()
 
 

@@ -16,9 +16,9 @@ from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.text.clock import now
 from tests.fakes.receiver import Mailbox, serve_mail
 from tests.integration.control.conftest import Server, make_server, sign_in
-from tests.integration.control.test_cli_notification import wait_for
 from tests.support.console import PHONE, SCREENSHOTS, OpenConsole, check_page, fits
 from tests.support.tiers import is_full
+from tests.support.waiting import until
 from tests.unit.control.schedules.site import ScheduledFleet, window_request
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -84,7 +84,7 @@ def test_mail_target_added_in_the_console_receives_the_report(
     with serve_mail(login=(USER, PASSWORD)) as mailbox:
         add_mail(page, mailbox)
         play_night(server)
-        wait_for(lambda: any(mail.is_multipart() for mail in mailbox.mails))
+        until(lambda: any(mail.is_multipart() for mail in mailbox.mails))
     mail, title = mailbox.mails[-1], "weekly: 1 rolled back, 4 patched, 1 unprotected"
     assert (mail["Subject"], mail.get_content_type()) == (f"[nanny-ops] {title}", "multipart/alternative")
     assert "1 security fix: openssl" in mail.get_body(("plain",)).get_content()

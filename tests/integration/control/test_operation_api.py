@@ -8,7 +8,8 @@ import pytest
 
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.integration.control.conftest import Agent
-from tests.integration.control.listener import deliver, eventually, order
+from tests.integration.control.listener import deliver, order
+from tests.support.waiting import until
 
 Enrol = Callable[..., Agent]
 
@@ -113,7 +114,7 @@ def test_a_run_that_has_begun_does_not_expire_half_way(operator: httpx.Client, a
 
 def test_an_order_that_nobody_begins_expires(operator: httpx.Client, agent: Agent) -> None:
     placed = order(operator, agent, expires_at=stamp(now() + timedelta(seconds=1)))["id"]
-    assert eventually(lambda: operator.get(f"/api/patches/{placed}").json()["status"] == "expired", 20)
+    until(lambda: operator.get(f"/api/patches/{placed}").json()["status"] == "expired")
     ack = agent.client.post(f"/api/operations/{placed}/ack", json={}).json()
     assert (ack["status"], ack["proceed"]) == ("expired", False)
 

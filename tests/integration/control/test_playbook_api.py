@@ -4,8 +4,7 @@ import json
 import os
 import signal
 import tarfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -18,6 +17,7 @@ from nanny_ops.control.playbooks import process_tree
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 #: Seconds for what takes some on a quiet machine.
 PATIENCE = TIME_LIMIT
@@ -100,15 +100,6 @@ def order(client: httpx.Client, playbook: str, **asked: Any) -> dict[str, Any]:
     assert answer.status_code == 201, answer.text
     placed: dict[str, Any] = answer.json()
     return placed
-
-
-def until(what: Callable[[], Any]) -> Any:
-    """Wait until something is so and return it."""
-    deadline = time.monotonic() + PATIENCE
-    while not (found := what()):
-        assert time.monotonic() < deadline, "it took too long"
-        time.sleep(0.2)
-    return found
 
 
 def ended(client: httpx.Client, run: dict[str, Any]) -> dict[str, Any]:

@@ -2,17 +2,14 @@
 
 import os
 import signal
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 from nanny_ops.control.playbooks import process_tree
 from nanny_ops.control.playbooks import supervisor as playbook_supervisor
 from nanny_ops.control.playbooks.folder import Folder, Order
 from nanny_ops.protocol.playbook_run import RunOutcome
-from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
-PATIENCE = TIME_LIMIT
 PLAY = """
 - name: Hang
   hosts: localhost
@@ -22,14 +19,6 @@ PLAY = """
     - name: Sleep
       ansible.builtin.shell: "echo $$ > {{ where }}.new && mv {{ where }}.new {{ where }} && sleep 874"
 """
-
-
-def until(what: Callable[[], object]) -> None:
-    """Wait until something is so."""
-    deadline = time.monotonic() + PATIENCE
-    while not what():
-        assert time.monotonic() < deadline, "it took too long"
-        time.sleep(0.2)
 
 
 def test_lower_priority_ignores_a_permission_error() -> None:

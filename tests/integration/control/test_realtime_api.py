@@ -16,7 +16,8 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.agents.realtime import HEARTBEAT
 from nanny_ops.protocol.text.clock import TICK, now
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, enrol_by, make_server, sign_in
-from tests.integration.control.listener import Listener, deliver, eventually, listening, order
+from tests.integration.control.listener import Listener, deliver, listening, order
+from tests.support.waiting import until
 
 Enrol = Callable[..., Agent]
 
@@ -316,9 +317,7 @@ def test_an_agent_that_comes_back_by_itself_is_no_duplicate(
     for _ in range(4):
         with listening(server, agent):
             pass
-        assert eventually(
-            lambda: "nanny_streams_open 0.0" in httpx.get(f"{server.url}/metrics", verify=NO_AUTHORITIES).text
-        )
+        until(lambda: "nanny_streams_open 0.0" in httpx.get(f"{server.url}/metrics", verify=NO_AUTHORITIES).text)
     assert operator.get(f"/api/agent/{agent.id}").json()["duplicate_identity"] is False
 
 

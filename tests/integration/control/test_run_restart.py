@@ -29,7 +29,7 @@ from tests.support.conversation import (
     send,
     token_of,
 )
-from tests.support.served_app import close_code, until
+from tests.support.served_app import close_code, receive_up_to
 from tests.unit.control.conftest import emptied
 
 EVERY_STEP = "List all guests. Which guests are oversized? Reboot web1."
@@ -57,7 +57,7 @@ class Readers:
             connect(url, proxy=None, open_timeout=PATIENCE) as socket,
             listen(self._http, last_event_id=last_id) as chat,
         ):
-            self.frames += until(socket, "resumed")[1:-1]
+            self.frames += receive_up_to(socket, "resumed")[1:-1]
             self.chat.append(next(chat))
             yield socket, chat
 

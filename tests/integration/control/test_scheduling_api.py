@@ -13,8 +13,8 @@ import httpx
 import pytest
 
 from nanny_ops.protocol.text.clock import now, stamp
-from tests.e2e.site import until
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
+from tests.support.waiting import until
 from tests.unit.control.conftest import emptied
 
 WINDOW = {"name": "far", "at": "2045-01-01T02:00", "duration_seconds": 3600}
@@ -89,7 +89,7 @@ def test_two_control_planes_accept_one_duplicate_and_open_each_run_once(postgres
             ]
             assert sorted(rival.result().status_code for rival in rivals) == [201, 409]
         two.put("/api/windows/far", json=WINDOW | {"at": stamp(now() + timedelta(seconds=2))}).raise_for_status()
-        until(lambda: all(item["last_run"] for item in one.get("/api/schedules").json()["items"]), "the window", 90)
+        until(lambda: all(item["last_run"] for item in one.get("/api/schedules").json()["items"]), "the window")
         assert two.get("/api/rollouts").json()["total"] == 5
         assert two.get("/api/proxmox/events?kind=schedule.opened").json()["total"] == 5
     assert "not advanced" not in first.log() + second.log()

@@ -19,9 +19,10 @@ from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import ANSWER, Agent, Server, client_of, enrol_by, make_server, sign_in
-from tests.integration.control.listener import CHANNELS, Listener, deliver, eventually, listening, order
+from tests.integration.control.listener import CHANNELS, Listener, deliver, listening, order
 from tests.integration.control.test_generation_api import generate
 from tests.support import forked_program
+from tests.support.waiting import until
 from tests.unit.control.conftest import emptied
 
 pytestmark = pytest.mark.postgres
@@ -94,7 +95,7 @@ def test_a_clone_is_found_although_each_machine_keeps_to_one_plane(planes: tuple
             if before is not None:
                 before.drain(ANSWER)
             before = stream
-        assert eventually(lambda: operator.get(f"/api/agent/{agent.id}").json()["duplicate_identity"], ANSWER)
+        until(lambda: operator.get(f"/api/agent/{agent.id}").json()["duplicate_identity"])
 
 
 def test_requests_count_on_all_planes_and_other_settings_are_named(
@@ -110,10 +111,10 @@ def test_requests_count_on_all_planes_and_other_settings_are_named(
             for _ in range(3):
                 here.get("/api/tools").raise_for_status()
             asked = count(1)
-            assert eventually(lambda: int(there.get("/api/tools").headers["x-ratelimit-remaining"]) < 100 - next(asked))
+            until(lambda: int(there.get("/api/tools").headers["x-ratelimit-remaining"]) < 100 - next(asked))
         with sign_in(one, "admin") as admin:
             listed = lambda: admin.get("/health/dependencies").json()["dependencies"].values()  # noqa: E731
-            assert eventually(lambda: any("in rate_limits;" in entry["detail"] for entry in listed()), 2 * ANSWER)
+            until(lambda: any("in rate_limits;" in entry["detail"] for entry in listed()))
 
 
 def test_a_generated_file_is_downloaded_from_both(planes: tuple[Server, Server]) -> None:
@@ -137,7 +138,7 @@ def test_outputs_of_an_earlier_release_and_the_backup_reach_the_other_plane(
         one.stop()
         Outputs(one.data_dir).append(key, "stdout", 0, b"on the disk\n")
         one.start()
-        assert eventually(lambda: there.get(path).text == "on the disk\n", ANSWER)
+        until(lambda: there.get(path).text == "on the disk\n")
         settings = two.settings.model_copy(update={"backup_dir": tmp_path, "port": 0})
         made, _ = backup.make(settings, now())
         two.stop()

@@ -12,7 +12,8 @@ from websockets.sync.client import connect
 from nanny_ops.control.documents.synthetic import NOMINAL_RATE
 from nanny_ops.protocol.documents.synthetic import SyntheticStarted
 from tests.integration.control.conftest import Server, make_server, sign_in
-from tests.integration.control.test_generation_api import ended, wait_for
+from tests.integration.control.test_generation_api import ended
+from tests.support.waiting import until
 
 
 def order(client: httpx.Client, traces: int, **more: Any) -> httpx.Response:
@@ -57,12 +58,12 @@ def test_a_job_survives_a_kill_and_can_be_cancelled(tmp_path: Path) -> None:
         with sign_in(server, "operator") as client:
             job_id = order(client, 1_000_000).json()["job_id"]
             folder = server.data_dir / "results" / job_id
-            wait_for((folder / "1.part").exists)
+            until((folder / "1.part").exists)
             server.kill()
             server.start()
-            wait_for((folder / "2.part").exists)
+            until((folder / "2.part").exists)
             assert client.post(f"/api/synthetic/cancel/{job_id}").json()["status"] == "cancelled"
-            wait_for(lambda: not list(folder.iterdir()))
+            until(lambda: not list(folder.iterdir()))
     finally:
         server.stop()
 

@@ -4,7 +4,6 @@ import json
 import os
 import subprocess
 import sys
-import time
 import uuid
 from collections.abc import Callable
 from pathlib import Path
@@ -18,6 +17,7 @@ from nanny_ops.cli.operator.accounts import token as token_commands
 from nanny_ops.errors import NotFound
 from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, client_of, sign_in
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 Enrol = Callable[..., Agent]
 
@@ -265,10 +265,3 @@ def test_the_real_agent_works_on_a_static_token_until_it_is_revoked(
 
 def run(*words: str, env: dict[str, str]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(words, env=env, capture_output=True, text=True, timeout=TIME_LIMIT, check=False)
-
-
-def until(condition: Callable[[], Any], seconds: float = 60) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)

@@ -16,8 +16,9 @@ import pytest
 
 from nanny_ops.client import Client
 from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
-from tests.integration.control.listener import Event, Listener, deliver, eventually, order
+from tests.integration.control.listener import Event, Listener, deliver, order
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 Enrol = Callable[..., Agent]
 STEPS = [
@@ -243,7 +244,7 @@ def test_streams_per_user_are_limited(server: Server, enrol: Enrol, admin: httpx
         with watching.open() as stream:
             return stream.status == 200
 
-    assert eventually(is_let_in)
+    until(is_let_in)
 
 
 def test_a_batch_and_a_reboot_are_followed(server: Server, enrol: Enrol, operator: httpx.Client) -> None:
@@ -304,7 +305,7 @@ def test_ctrl_c_stops_watching_without_cancelling_the_order(
     with (tmp_path / "said").open("wb") as said:
         left = subprocess.Popen(words, env=env, stderr=said, stdout=subprocess.DEVNULL)
         try:
-            assert eventually(lambda: b"Setting up bash" in (tmp_path / "said").read_bytes(), 60)
+            until(lambda: b"Setting up bash" in (tmp_path / "said").read_bytes())
             left.send_signal(signal.SIGINT)
             assert left.wait(30) == 130
         finally:

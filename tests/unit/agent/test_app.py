@@ -21,6 +21,7 @@ from nanny_ops.protocol.agents.enrollment import TokenFile
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.fakes.control_plane import URL, FakeControlPlane, no_sleep, patch_record, refuse
 from tests.fakes.machine_client import FACTS, FakeMachineClient
+from tests.support.waiting import until_async
 
 
 def settings(tmp_path: Path, **flags: str) -> Settings:
@@ -66,10 +67,6 @@ class Daemon:
 
         asyncio.run(go())
 
-    async def until(self, condition: Callable[[], Any]) -> None:
-        while not condition():
-            await asyncio.sleep(0.01)
-
 
 @pytest.fixture
 def daemon(tmp_path: Path) -> Daemon:
@@ -80,7 +77,7 @@ def test_daemon_sends_metrics_and_runs_open_orders(daemon: Daemon) -> None:
     daemon.plane.add(patch_record())
 
     async def story() -> None:
-        await daemon.until(lambda: daemon.plane.readings and daemon.plane.results)
+        await until_async(lambda: daemon.plane.readings and daemon.plane.results)
 
     daemon.live(story)
     assert daemon.plane.readings[0][0] == "/api/agent"
@@ -92,7 +89,7 @@ def test_a_revoked_agent_says_so_once_and_sends_nothing(daemon: Daemon, caplog: 
     daemon.plane.rules.append(lambda _request: refuse(403, "agent_revoked"))
 
     async def story() -> None:
-        await daemon.until(lambda: "identity_refused" in caplog.text)
+        await until_async(lambda: "identity_refused" in caplog.text)
         sent = len(daemon.plane.requests)
         await asyncio.sleep(0.3)
         assert len(daemon.plane.requests) == sent
@@ -107,10 +104,10 @@ def test_new_registration_resumes_a_revoked_daemon(daemon: Daemon, caplog: pytes
     daemon.plane.rules.append(lambda _request: refuse(403, "agent_revoked"))
 
     async def story() -> None:
-        await daemon.until(lambda: "identity_refused" in caplog.text)
+        await until_async(lambda: "identity_refused" in caplog.text)
         daemon.plane.rules.clear()
         daemon.store.save(tokens("agent-2"))
-        await daemon.until(lambda: daemon.plane.readings)
+        await until_async(lambda: daemon.plane.readings)
 
     with caplog.at_level(logging.INFO):
         daemon.live(story)
@@ -121,14 +118,14 @@ def test_no_secret_is_logged(daemon: Daemon, caplog: pytest.LogCaptureFixture) -
     secret = replace(tokens("agent-1"), access_token="very-secret-access", refresh_token="very-secret-refresh")
     daemon.store.save(secret)
     with caplog.at_level(logging.DEBUG, logger="nanny_ops"):
-        daemon.live(lambda: daemon.until(lambda: daemon.plane.readings))
+        daemon.live(lambda: until_async(lambda: daemon.plane.readings))
     assert "event=started" in caplog.text
     assert "very-secret" not in caplog.text
 
 
 def test_two_daemons_with_one_identity_refuse(daemon: Daemon) -> None:
     async def story() -> None:
-        await daemon.until(lambda: daemon.plane.readings)
+        await until_async(lambda: daemon.plane.readings)
         with pytest.raises(AlreadyRunning):
             await serve(daemon.settings, daemon.dependencies, asyncio.Event())
 
@@ -146,7 +143,7 @@ def test_daemon_stops_promptly_while_the_control_plane_is_down(daemon: Daemon) -
         raise httpx.ConnectError("nobody there")
 
     daemon.plane.rules.append(away)
-    daemon.live(lambda: daemon.until(lambda: len(daemon.plane.requests) > 8))
+    daemon.live(lambda: until_async(lambda: len(daemon.plane.requests) > 8))
     with contextlib.suppress(FileNotFoundError):
         assert (daemon.settings.state_dir / "spool.db").stat().st_size > 0
 
@@ -186,10 +183,10 @@ def test_re_registration_with_the_same_id_resumes_a_revoked_daemon(
     daemon.plane.rules.append(lambda _request: refuse(403, "agent_revoked"))
 
     async def story() -> None:
-        await daemon.until(lambda: "event=identity_refused" in caplog.text)
+        await until_async(lambda: "event=identity_refused" in caplog.text)
         daemon.plane.rules.clear()
         daemon.store.save(replace(tokens("agent-1"), refresh_token="r-new"))
-        await daemon.until(lambda: daemon.plane.readings)
+        await until_async(lambda: daemon.plane.readings)
 
     with caplog.at_level(logging.INFO):
         daemon.live(story)
@@ -218,10 +215,10 @@ def test_a_static_token_needs_no_registration_and_wakes_when_it_is_replaced(
     daemon.plane.rules.append(answer)
 
     async def story() -> None:
-        await daemon.until(lambda: "event=identity_refused" in caplog.text)
+        await until_async(lambda: "event=identity_refused" in caplog.text)
         assert not daemon.plane.readings
         file.write_text("nsk_very-secret-two")
-        await daemon.until(lambda: daemon.plane.readings)
+        await until_async(lambda: daemon.plane.readings)
 
     with caplog.at_level(logging.DEBUG, logger="nanny_ops"):
         daemon.live(story)

@@ -66,7 +66,7 @@ class Run:
     def submit(self, topic: str, action: str, record: dict[str, Any]) -> None:
         self.got.append((topic, action, record["id"]))
 
-    async def until(self, event: asyncio.Event) -> None:
+    async def up_to(self, event: asyncio.Event) -> None:
         task = asyncio.create_task(self.link.run())
         async with asyncio.timeout(60):
             await event.wait()
@@ -81,7 +81,7 @@ def follow(count: int, lives: list[tuple[int, int]]) -> tuple[Run, Stream]:
         plane, stream = FakeControlPlane(), Stream(count, lives)
         plane.stream = stream.open
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run, stream
 
     return asyncio.run(go())
@@ -110,7 +110,7 @@ def test_a_control_plane_that_knows_only_the_guides_channels_is_asked_for_those(
         plane.stream = stream.open
         plane.rules.append(lambda asked: refuse(400) if b"update_operations" in asked.content else None)
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     run = asyncio.run(go())
@@ -141,7 +141,7 @@ def test_server_retry_field_sets_the_reconnect_delay() -> None:
         stream.lives = [(len(stream.connect) - 1, 500), (10_000, 500)]
         plane.stream = stream.open
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     assert asyncio.run(go()).waits == [9]
@@ -152,7 +152,7 @@ async def test_the_poll_waits_only_after_a_gap_of_seconds(failures: int, waits: 
     plane, stream = FakeControlPlane(), Stream(0, [(len(CONNECT), 500), *[(0, 1)] * failures])
     plane.stream, polled = stream.open, asyncio.Event()
     run = Run(plane, caught_up=lambda: polled.set() if run.waits else None)
-    await run.until(polled)
+    await run.up_to(polled)
     assert run.waits == waits
 
 
@@ -162,7 +162,7 @@ def test_open_orders_are_asked_for_after_each_connection() -> None:
         plane.add(patch_record("op-7"))
         plane.stream = stream.open
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     run = asyncio.run(go())
@@ -192,7 +192,7 @@ def test_malformed_events_are_passed_over() -> None:
         plane, stream = FakeControlPlane(), Stream(1, [], connect=CONNECT + bad)
         plane.stream = stream.open
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     assert asyncio.run(go()).got == [("record", "create", "op-1")]
@@ -211,7 +211,7 @@ def test_a_greeting_that_makes_no_sense_is_a_failure(connect: bytes) -> None:
                 stream.done.set()
 
         run.link = Link(run.client, run.submit, AGENT, sleep=twice, random=lambda: 0.5)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     run = asyncio.run(go())
@@ -239,7 +239,7 @@ def test_a_gap_is_logged_and_what_follows_is_taken(caplog: pytest.LogCaptureFixt
         plane, stream = FakeControlPlane(), Stream(1, [], connect=CONNECT + gap)
         plane.stream = stream.open
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     assert asyncio.run(go()).got == [("record", "create", "op-1")]
@@ -268,7 +268,7 @@ def test_hostile_events_do_not_end_the_link() -> None:
         plane, stream = FakeControlPlane(), Stream(1, [], connect=CONNECT + bad)
         plane.stream = stream.open
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     assert asyncio.run(go()).got == [("record", "create", "op-1")]
@@ -280,7 +280,7 @@ def test_an_id_that_no_header_can_carry_is_not_sent_back() -> None:
         plane, stream = FakeControlPlane(), Stream(1, [(len(connect), 64)], connect=connect)
         plane.stream = stream.open
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return stream.last_ids
 
     assert asyncio.run(go()) == ["", ""]
@@ -296,7 +296,7 @@ def test_stream_without_a_connect_event_is_reported(caplog: pytest.LogCaptureFix
             0, [(60, 500), (10_000, 500)], connect=b'event: PB_CONNECT\ndata: {"clientId":"c-1"}\n\n' + CONNECT
         )
         plane.stream = stream.open
-        await Run(plane, subscribed=said.append).until(stream.done)
+        await Run(plane, subscribed=said.append).up_to(stream.done)
 
     with caplog.at_level("WARNING"):
         asyncio.run(go())
@@ -312,7 +312,7 @@ def test_subscription_problem_is_reported_until_it_clears() -> None:
     async def go() -> None:
         plane, stream = FakeControlPlane(), Stream(0, [(0, 1)])
         plane.stream = stream.open
-        await Run(plane, subscribed=said.append).until(stream.done)
+        await Run(plane, subscribed=said.append).up_to(stream.done)
 
     asyncio.run(go())
     assert said == ["The stream ended before its connect event.", ""]
@@ -326,7 +326,7 @@ def test_link_forwards_only_known_ask_events() -> None:
         plane, stream = FakeControlPlane(), Stream(8, [], connect=CONNECT + questions)
         plane.stream = stream.open
         run = Run(plane, on_question=asked.append)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     assert len(asyncio.run(go()).got) == 8
@@ -341,7 +341,7 @@ def test_reconnect_honors_retry_after() -> None:
         answers = [httpx.Response(503, headers=date), httpx.Response(503, headers={"Retry-After": "1"})]
         plane.rules.append(lambda asked: answers.pop(0) if asked.method == "GET" and answers else None)
         run = Run(plane)
-        await run.until(stream.done)
+        await run.up_to(stream.done)
         return run
 
     assert asyncio.run(go()).waits == [120, 10]

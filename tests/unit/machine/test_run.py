@@ -3,7 +3,6 @@
 import os
 import signal
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.run import _Child, run, run_to_files, session_members
 from nanny_ops.protocol.logic.progress import TRUNCATION_MARK
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.process
 
@@ -21,15 +21,6 @@ def alive(pid: int) -> bool:
         return b") Z" not in Path(f"/proc/{pid}/stat").read_bytes()
     except FileNotFoundError:
         return False
-
-
-def wait_until(condition, seconds: float = 60) -> bool:
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if condition():
-            return True
-        time.sleep(0.02)
-    return bool(condition())
 
 
 def test_streams_and_exit_code_stay_apart():
@@ -85,7 +76,7 @@ def note(tmp_path, monkeypatch):
     file, wait = tmp_path / "note", _Child.wait
 
     def wait_when_ready(*arguments):
-        assert wait_until(lambda: file.exists() and file.read_text())
+        until(lambda: file.exists() and file.read_text())
         return wait(*arguments)
 
     monkeypatch.setattr(_Child, "wait", wait_when_ready)
@@ -93,10 +84,10 @@ def note(tmp_path, monkeypatch):
 
 
 def test_the_deadline_ends_the_whole_session(note):
-    done = run(["sh", "-c", f"sleep 300 & echo $! > {note}; wait"], timeout=0.05, grace=300)
+    done = run(["sh", "-c", f"sleep 900 & echo $! > {note}; wait"], timeout=0.05, grace=300)
     assert done.timed_out
     assert done.seconds < 100
-    assert wait_until(lambda: not alive(int(note.read_text())))
+    until(lambda: not alive(int(note.read_text())))
 
 
 def test_process_that_ignores_sigterm_is_killed(note):
@@ -106,10 +97,10 @@ def test_process_that_ignores_sigterm_is_killed(note):
 
 
 def test_a_child_in_its_own_group_is_ended_too(note):
-    code = f"import os,time; os.setpgid(0,0); open({str(note)!r},'w').write(str(os.getpid())); time.sleep(300)"
+    code = f"import os,time; os.setpgid(0,0); open({str(note)!r},'w').write(str(os.getpid())); time.sleep(900)"
     done = run(["sh", "-c", f'{sys.executable} -c "{code}" & wait'], timeout=0.05)
     assert done.timed_out
-    assert wait_until(lambda: not alive(int(note.read_text())))
+    until(lambda: not alive(int(note.read_text())))
 
 
 def test_a_child_gets_its_grace_even_when_the_leader_dies_at_once(note):

@@ -12,7 +12,8 @@ from nanny_ops.control.chat.api.run_stream import PAGE
 from nanny_ops.protocol.text.clock import now
 from nanny_ops.protocol.text.sse import Reader
 from tests.integration.control.conftest import Server, client_of
-from tests.support.conversation import GREETING, QUESTION, frames_of, holding, listen, read_turn, send, wait_for
+from tests.support.conversation import GREETING, QUESTION, frames_of, holding, listen, read_turn, send
+from tests.support.waiting import until
 
 
 def raw_turn(client: httpx.Client, last_id: str) -> bytes:
@@ -63,7 +64,7 @@ def test_a_stream_ends_when_its_token_expires(plane: Server, asker: httpx.Client
         token = make_keyring(plane.settings).access_token(user_id, "user", issued)
         with client_of(plane, token) as client, client.stream("GET", "/api/events/default") as response:
             if response.is_success:
-                wait_for(lambda: client.get("/api/threads").status_code == 401)
+                until(lambda: client.get("/api/threads").status_code == 401)
                 send(asker)
                 response.read()
                 break

@@ -14,7 +14,7 @@ from playwright.sync_api import Page
 from nanny_ops.control.assistant import supervisor as assistant_supervisor
 from nanny_ops.control.chat.api import socket_connection as socket_connection_api
 from nanny_ops.errors import RunFailed
-from tests.support.served_app import PATIENCE, Frame, ServedApp, close_code, receive, send, serve_app, until
+from tests.support.served_app import PATIENCE, Frame, ServedApp, close_code, receive, receive_up_to, send, serve_app
 
 QUESTION = {"query": "Which guests need security updates?"}
 #: A client that knows only the API's description: the token in the URL, a switch on the type, pong as plain text.
@@ -71,7 +71,7 @@ def events(frames: list[Frame]) -> list[Frame]:
 def test_run_sends_the_documented_frame_sequence(plane: ServedApp) -> None:
     with plane.socket(plane.account()) as socket:
         send(socket, "start_agent", request=QUESTION | {"user_request": "for tonight"})
-        frames = until(socket)
+        frames = receive_up_to(socket)
     first, last, steps = frames[0]["payload"], frames[-1]["payload"], payloads(frames, "sub_agent_update")
     assert (frames[0]["type"], first["agent_name"], first["status"], last["status"]) == (
         "agent_started",
@@ -113,8 +113,8 @@ def test_run_events_reach_all_connections_of_the_user_and_no_others(plane: Serve
                     break
                 if event["event_type"].startswith("tool_"):
                     streamed.append((event["event_type"], event["metadata"]["tool_call_id"]))
-        frames = until(one)
-        assert frames == until(two)
+        frames = receive_up_to(one)
+        assert frames == receive_up_to(two)
         send(other, "resume", last_seq=0)
         assert receive(other)["type"] == "resumed"
     assert (
@@ -131,12 +131,12 @@ def test_a_client_resumes_after_any_frame(plane: ServedApp, monkeypatch: pytest.
     user = plane.account()
     with plane.socket(user) as socket:
         send(socket, "start_agent", request=QUESTION)
-        frames = until(socket)
+        frames = receive_up_to(socket)
         send(socket, "resume", last_seq=0)
-        assert until(socket, "resumed")[:-1] == frames
+        assert receive_up_to(socket, "resumed")[:-1] == frames
     for seen, frame in enumerate(frames, 1):
         with plane.socket(user, f"&last_seq={frame['seq']}") as socket:
-            assert until(socket, "resumed")[:-1] == frames[seen:]
+            assert receive_up_to(socket, "resumed")[:-1] == frames[seen:]
 
 
 @pytest.mark.rows("W-02", "W-05")
@@ -145,12 +145,12 @@ def test_a_run_outlives_its_socket_and_is_announced_to_the_next(plane: ServedApp
     with plane.socket(user) as witness:
         with plane.socket(user) as socket:
             send(socket, "start_agent", request=QUESTION)
-        whole = until(witness, "sub_agent_update")
+        whole = receive_up_to(witness, "sub_agent_update")
         with plane.socket(user) as socket:
             assert receive(socket)["payload"]["run_id"] == whole[0]["payload"]["run_id"]
             send(socket, "resume", last_seq=whole[0]["seq"])
             proceed.set()
-            assert events(until(socket)) == whole[1:] + until(witness)
+            assert events(receive_up_to(socket)) == whole[1:] + receive_up_to(witness)
 
 
 @pytest.mark.rows("WC-3")
@@ -164,7 +164,7 @@ def test_only_its_owner_stops_a_run(plane: ServedApp) -> None:
         send(other, "approve_action", run_id=run_id, action_ids=["a"], decision="approve")
         assert [receive(other)["payload"]["code"] for _ in range(2)] == ["DB_RECORD_NOT_FOUND"] * 2
         send(socket, "stop_agent", run_id=run_id)
-        assert until(socket, "agent_stopped")[-1]["payload"]["run_id"] == run_id
+        assert receive_up_to(socket, "agent_stopped")[-1]["payload"]["run_id"] == run_id
     assert plane.http.get(f"/api/agent/{run_id}/status", headers=user.headers).json()["status"] == "cancelled"
 
 
@@ -178,7 +178,7 @@ def test_messages_and_their_history(plane: ServedApp) -> None:
         assert "@cost_analysis" in receive(socket)["payload"]["error"]
         for _ in range(2):
             send(socket, "user_message", text=text, references=["@cost_analysis"], idempotency_key="once")
-        frames = until(socket)
+        frames = receive_up_to(socket)
         assert not payloads(frames, "error")
     with plane.socket(user) as socket, plane.socket(plane.account()) as other:
         send(socket, "get_thread_history", limit=50)
@@ -203,7 +203,7 @@ def test_a_failed_run_sends_an_error_and_ends(plane: ServedApp, monkeypatch: pyt
     user = plane.account()
     with plane.socket(user) as socket:
         answer = plane.http.post("/api/agent/message", json={"message": "Hello"}, headers=user.headers)
-        error, end = (frame["payload"] for frame in until(socket)[-2:])
+        error, end = (frame["payload"] for frame in receive_up_to(socket)[-2:])
     assert (answer.status_code, answer.json()["error"]["code"]) == (500, "AGENT_EXECUTION_FAILED")
     assert (error["error"], error["sub_agent_name"], end["status"]) == ("No data.", "TriageSubAgent", "failed")
 
@@ -216,14 +216,14 @@ def test_a_run_that_outlasts_its_request_ends_on_the_socket(plane: ServedApp, pr
         answer = plane.http.post("/api/agent/message", json={"message": "Hello"}, headers=user.headers)
         assert (answer.status_code, answer.json()["error"]["code"]) == (504, "AGENT_TIMEOUT")
         proceed.set()
-        assert until(socket)[-1]["payload"]["status"] == "completed"
+        assert receive_up_to(socket)[-1]["payload"]["status"] == "completed"
 
 
 def test_the_progress_of_a_job_reaches_only_its_owner(plane: ServedApp) -> None:
     user, body = plane.account(), {"num_logs": 10, "time_range": "1h", "log_types": ["error"]}
     with plane.socket(user) as socket, plane.socket(plane.account()) as other:
         job = plane.http.post("/api/generation/logs", json=body, headers=user.headers).json()
-        while (progress := until(socket, "generation:progress")[-1]["payload"])["status"] != "completed":
+        while (progress := receive_up_to(socket, "generation:progress")[-1]["payload"])["status"] != "completed":
             assert progress["progress_percentage"] < 100
         assert (progress["job_id"], progress["records_generated"]) == (job["job_id"], 10)
         send(other, "resume", last_seq=0)
@@ -256,11 +256,11 @@ def test_an_archived_thread_is_not_the_default(plane: ServedApp) -> None:
     user = plane.account()
     with plane.socket(user) as socket:
         send(socket, "user_message", text="Hello")
-        archived = until(socket)[0]["payload"]["thread_id"]
+        archived = receive_up_to(socket)[0]["payload"]["thread_id"]
         plane.http.delete(f"/api/threads/{archived}", headers=user.headers)
         send(socket, "user_message", text="Hello")
         assert receive(socket)["type"] == "agent_started"
-        assert until(socket)[-1]["payload"]["thread_id"] != archived
+        assert receive_up_to(socket)[-1]["payload"]["thread_id"] != archived
 
 
 def test_the_team_header_limits_a_connection(plane: ServedApp) -> None:
@@ -271,7 +271,7 @@ def test_the_team_header_limits_a_connection(plane: ServedApp) -> None:
     with plane.socket(admin, additional_headers=lab) as socket:
         plane.http.post("/api/agent/message", json={"message": "Hello"}, headers=admin.headers).raise_for_status()
         send(socket, "start_agent", request=QUESTION)
-        thread_id = until(socket)[0]["payload"]["thread_id"]
+        thread_id = receive_up_to(socket)[0]["payload"]["thread_id"]
     assert [thread["id"] for thread in plane.http.get("/api/threads", headers=admin.headers | lab).json()] == [
         thread_id
     ]

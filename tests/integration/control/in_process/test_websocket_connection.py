@@ -18,14 +18,15 @@ from nanny_ops.control.chat.api.websocket import hub_of
 from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.events.store import event_store
 from nanny_ops.protocol.text.clock import from_micros
-from tests.support.served_app import FRONTEND, PATIENCE, ServedApp, close_code, receive, send, until, wait_for
+from tests.support.served_app import FRONTEND, PATIENCE, ServedApp, close_code, receive, receive_up_to, send
+from tests.support.waiting import until
 
 
 @pytest.fixture
 def sweep(plane: ServedApp, monkeypatch: pytest.MonkeyPatch) -> Callable[[int], None]:
     """Stop the hub's timer, and return a function that lets some of its seconds pass."""
     hub = hub_of({"app": plane.app})
-    wait_for(lambda: not hub.by_user)
+    until(lambda: not hub.by_user)
     monkeypatch.setattr(hub, "interval", 3600)
 
     def run(seconds: int) -> None:
@@ -101,7 +102,7 @@ def test_the_sixth_connection_closes_the_oldest_and_all_are_counted(plane: Serve
             before["total_connections"] + 6,
         )
         assert "nanny_websockets_open 5.0" in plane.http.get("/metrics").text
-    wait_for(lambda: stats()["active_connections"] == 0)
+    until(lambda: stats()["active_connections"] == 0)
 
 
 @pytest.mark.rows("WC-5", "WC-6", "WS-9", "WX-2")
@@ -112,7 +113,7 @@ def test_a_client_stays_as_long_as_it_answers_pings(plane: ServedApp, sweep: Cal
             sweep(30)
             assert json.loads(answering.recv(PATIENCE)).items() > {"type": "ping", "system": True}.items()
             answering.send("pong")
-            wait_for(lambda before=received: totals["total_messages_received"] > before)
+            until(lambda before=received: totals["total_messages_received"] > before)
         send(answering, "ping")
         assert receive(answering)["type"] == "pong"
         assert [json.loads(silent.recv(PATIENCE))["type"] for _ in range(2)] == ["ping", "ping"]
@@ -182,12 +183,12 @@ def test_a_slow_reader_is_closed_and_resumes_without_loss(plane: ServedApp, monk
     with plane.socket(user, max_queue=1) as slow, suppress(ConnectionClosed):
         database.write_now(lambda tx: event_store.emit_all(tx, run, chunks, from_micros(1)))
         plane.control.bus.wake()
-        wait_for(lambda: user.id not in hub.by_user)
+        until(lambda: user.id not in hub.by_user)
         while True:
             frames.append(receive(slow))
     assert (slow.close_code, len(frames) < len(chunks)) == (1001, True)
     with plane.socket(user, f"&last_seq={frames[-1]['seq']}") as socket:
-        frames += until(socket, "resumed")[:-1]
+        frames += receive_up_to(socket, "resumed")[:-1]
     assert [frame["payload"]["index"] for frame in frames] == list(range(200))
 
 

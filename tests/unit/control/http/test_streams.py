@@ -27,6 +27,7 @@ from nanny_ops.errors import Unavailable
 from nanny_ops.protocol.agents.realtime import HEARTBEAT
 from nanny_ops.protocol.text.sse import Reader
 from tests.fakes.virtual_time import VirtualLoop
+from tests.support.waiting import until_async
 
 AT = datetime(2026, 1, 31, tzinfo=UTC)
 
@@ -47,10 +48,8 @@ class Listener:
         if message["type"] == "http.response.body" and message["body"]:
             self.got.append(message["body"])
 
-    async def until(self, count: int) -> None:
-        async with asyncio.timeout(60):
-            while len(self.got) < count:
-                await asyncio.sleep(0.005)
+    async def hear(self, count: int) -> None:
+        await until_async(lambda: len(self.got) >= count)
 
     async def end(self) -> None:
         self.hang_up.set()
@@ -87,7 +86,7 @@ async def test_events_reach_only_their_subject_and_in_order(database: Database) 
         streams.go_live(stream, [], 0)
     for number in range(20):
         await log(database, f"agent-{number % 2 + 1}", number)
-    await asyncio.gather(*(ear.until(11) for ear in ears))
+    await asyncio.gather(*(ear.hear(11) for ear in ears))
     assert numbers(ears[0].got) == list(range(0, 20, 2))
     assert numbers(ears[1].got) == list(range(1, 20, 2))
     await asyncio.gather(*(ear.end() for ear in ears))
@@ -114,7 +113,7 @@ async def test_stream_closes_once_the_listener_loses_permission(database: Databa
     ear = Listener(streams, stream, allowed=allowed)
     streams.share(stream, "user-1", ["team"], ())
     streams.go_live(stream, [(1, b"before")], 1)
-    await ear.until(2)
+    await ear.hear(2)
     may = False
     stream.offer(2, b"behind")
     async with asyncio.timeout(60):
@@ -145,7 +144,7 @@ def test_replay_and_live_join_without_gap_or_double(seen: int, logged: int, mean
             stream.offer(seq, encode(seq, {"n": seq}))
         replay = [(seq, encode(seq, {"n": seq})) for seq in range(seen + 1, upto + 1)]
         streams.go_live(stream, replay, upto)
-        await ear.until(1 + logged + meanwhile)
+        await ear.hear(1 + logged + meanwhile)
         await ear.end()
         return numbers(ear.got)
 
@@ -178,7 +177,7 @@ async def test_a_database_that_is_away_for_a_moment_costs_no_event(database: Dat
 
     database.read = read_or_fail  # type: ignore[method-assign]
     await log(database, "agent-1", 7)
-    await ear.until(2)
+    await ear.hear(2)
     assert numbers(ear.got) == [7]
     assert failures == 0
     await ear.end()
@@ -193,7 +192,7 @@ async def test_stream_polls_for_events_written_by_another_process(database: Data
     streams.bind(stream, "agent-1", "agent-1", {"patch_operations"})
     streams.go_live(stream, [], 0)
     await log(database, "agent-1", 8)
-    await ear.until(2)
+    await ear.hear(2)
     assert numbers(ear.got) == [8]
     await ear.end()
     await streams.stop()
@@ -217,7 +216,7 @@ async def test_unexpected_error_does_not_stop_event_delivery(database: Database)
 
     database.read = read_or_break  # type: ignore[method-assign]
     await log(database, "agent-1", 9)
-    await ear.until(2)
+    await ear.hear(2)
     assert numbers(ear.got) == [9]
     await ear.end()
     await streams.stop()
@@ -237,7 +236,7 @@ async def test_translation_error_closes_only_the_affected_stream(database: Datab
         streams.go_live(stream, [], 0)
     await log(database, "agent-1", 1)
     await log(database, "agent-2", 2)
-    await ears[1].until(2)
+    await ears[1].hear(2)
     assert numbers(ears[1].got) == [2]
     assert odd.closed
     for ear in ears:

@@ -14,6 +14,7 @@ from nanny_ops.control.orders import jobs
 from nanny_ops.control.orders.executor import LEASE, STARTS, Executor, JobHandler
 from nanny_ops.control.orders.store import job_store, order_store
 from nanny_ops.control.support.process_metrics import ProcessMetrics
+from tests.support.waiting import until_async
 from tests.unit.control.chat.site import SETTINGS, place
 from tests.unit.control.sqlite_store import NOW
 
@@ -46,14 +47,6 @@ async def make(database: Database) -> AsyncIterator[Make]:
         await executor.stop()
 
 
-async def until(condition: Callable[[], object]) -> None:
-    for _ in range(6000):
-        if condition():
-            return
-        await asyncio.sleep(0.01)
-    raise TimeoutError
-
-
 def starts(database: Database) -> list[int]:
     return [item.lease_token for item in database.read_now(lambda tx: job_store.list_open(tx, ["run"]))]
 
@@ -76,9 +69,9 @@ async def test_a_lease_is_taken_over_only_if_it_is_not_renewed(database: Databas
     assert starts(database) == [1]
     two.clock = lambda: NOW + timedelta(seconds=2 * LEASE)
     await two.step()
-    await until(lambda: RUNNING.count(run.id) == 2)
+    await until_async(lambda: RUNNING.count(run.id) == 2)
     await one.step()
-    await until(lambda: RUNNING.count(run.id) == 1)
+    await until_async(lambda: RUNNING.count(run.id) == 1)
 
 
 async def test_stopping_releases_jobs_at_once(database: Database, make: Make) -> None:
@@ -93,7 +86,7 @@ async def test_a_defect_or_too_many_starts_fail_one_job(database: Database, make
     broken, fatal = place(database, text="crash"), place(database)
     database.write_now(lambda tx: order_store.change(tx, fatal.id, lease_token=STARTS))
     make().start()
-    await until(lambda: not starts(database))
+    await until_async(lambda: not starts(database))
     first, second = database.read_now(lambda tx: [run_store.get(tx, run.id).answer["error"] for run in (broken, fatal)])
     assert "secret" not in first["message"]
     assert (second["code"], second["details"]) == ("AGENT_EXECUTION_FAILED", {"reason": "restart"})

@@ -17,7 +17,7 @@ import pytest
 
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed
 from nanny_ops.machine.interface.plan import HookScript, Plan
-from nanny_ops.machine.interface.verbs import JobPhase, JobResult, ScriptJob
+from nanny_ops.machine.interface.verbs import JobPhase, JobResult, JobState, ScriptJob
 from nanny_ops.machine.jobs import job as jobs
 from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.run import run
@@ -26,6 +26,7 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.probe import Probe
 from tests.support.job_contract import supervisors
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 from tests.unit.machine.fake_pct import FakePct
 
 pytestmark = pytest.mark.process
@@ -47,19 +48,16 @@ def make(script: bytes = LIST, **more) -> ScriptJob:
     return ScriptJob(**{**values, **more})
 
 
-def wait_for(jobs_dir: Path, *phases: JobPhase, seconds: float = 60):
-    end = time.monotonic() + seconds
-    while (state := jobs.get_state(jobs_dir, "op-1")).phase not in phases:
-        assert time.monotonic() < end, f"still {state.phase}"
-        time.sleep(0.02)
-    return state
+def wait_for(jobs_dir: Path, *phases: JobPhase):
+    def reached() -> JobState | None:
+        state = jobs.get_state(jobs_dir, "op-1")
+        return state if state.phase in phases else None
+
+    return until(reached, log=lambda: jobs.get_state(jobs_dir, "op-1"))
 
 
-def wait_file(path: Path, seconds: float = 60) -> str:
-    end = time.monotonic() + seconds
-    while not (path.exists() and path.read_text().endswith("\n")):
-        assert time.monotonic() < end, f"{path} never came"
-        time.sleep(0.02)
+def wait_file(path: Path) -> str:
+    until(lambda: path.exists() and path.read_text().endswith("\n"), f"a line in {path}")
     return path.read_text()
 
 
@@ -232,8 +230,8 @@ def test_a_second_supervisor_gives_way(tmp_path):
 
 def test_programs_do_not_inherit_the_lock(tmp_path):
     pid = tmp_path / "pid"
-    jobs.start(tmp_path / "jobs", make(f"setsid sleep 30 >/dev/null 2>&1 & echo $! >{pid}\n".encode() + LIST))
-    assert wait_for(tmp_path / "jobs", JobPhase.DONE, seconds=10).result.outcome == "ok"
+    jobs.start(tmp_path / "jobs", make(f"setsid sleep 600 >/dev/null 2>&1 & echo $! >{pid}\n".encode() + LIST))
+    assert wait_for(tmp_path / "jobs", JobPhase.DONE).result.outcome == "ok"
     with job_store.supervised(tmp_path / "jobs" / "op-1") as alone:
         assert alone
     os.kill(int(wait_file(pid)), signal.SIGKILL)

@@ -151,7 +151,7 @@ def test_a_certificate_for_another_name_says_so(tmp_path: object) -> None:
         pass
 
 
-def until(seconds: float) -> float:
+def deadline_in(seconds: float) -> float:
     return time.monotonic() + seconds
 
 
@@ -160,10 +160,10 @@ def fail(wrong: Exception) -> None:
 
 
 def test_results_and_errors_come_under_their_keys() -> None:
-    found = gather({1: lambda: "one", 2: lambda: fail(ProxmoxGone("gone."))}, until(SOON))
+    found = gather({1: lambda: "one", 2: lambda: fail(ProxmoxGone("gone."))}, deadline_in(SOON))
     assert found[1] == "one"
     assert isinstance(found[2], ProxmoxGone)
-    assert gather({}, until(SOON)) == {}
+    assert gather({}, deadline_in(SOON)) == {}
 
 
 def test_gather_stops_at_the_deadline_and_starts_no_more_calls() -> None:
@@ -173,7 +173,7 @@ def test_gather_stops_at_the_deadline_and_starts_no_more_calls() -> None:
         begun.append(1)
         gate.wait(SOON)
 
-    found = gather(dict.fromkeys(range(10), hang), until(0.2), workers=2)
+    found = gather(dict.fromkeys(range(10), hang), deadline_in(0.2), workers=2)
     assert all(isinstance(one, ProxmoxUnreachable) for one in found.values())
     gate.set()
     time.sleep(0.05)
@@ -191,10 +191,10 @@ def test_gather_respects_its_worker_limit() -> None:
         with lock:
             now[0] -= 1
 
-    gather(dict.fromkeys(range(30), call), until(SOON), workers=3)
+    gather(dict.fromkeys(range(30), call), deadline_in(SOON), workers=3)
     assert 1 <= most[0] <= 3
 
 
 def test_gather_propagates_unexpected_exceptions() -> None:
     with pytest.raises(KeyError):
-        gather({1: lambda: fail(KeyError("x")), 2: lambda: fail(ProxmoxError("y"))}, until(SOON))
+        gather({1: lambda: fail(KeyError("x")), 2: lambda: fail(ProxmoxError("y"))}, deadline_in(SOON))
