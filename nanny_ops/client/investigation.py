@@ -46,7 +46,8 @@ class InvestigationCalls(Calls):
     def approve_action(self, investigation_id: str, number: int, *, careful: bool = False) -> wire.ProposedAction:
         """Approve a proposed action, which runs if a new check confirms it. Raises NotFound, Forbidden, Conflict.
 
-        With ``careful``, the patch of a guest gets the careful defaults; otherwise it has no snapshot.
+        The patch of a guest gets a snapshot or backup where possible, a health check and a rollback. With ``careful``
+        it also restarts the services that use replaced files.
         """
         path = f"{PATH}/{segment(investigation_id)}/actions/{number}/approve"
         answer = self._send("POST", path, query={"careful": "true"} if careful else None, repeatable=True)

@@ -109,8 +109,11 @@ class Approvals:
     def _draft_action(
         self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime, *, careful: bool
     ) -> StoredOrder:
+        patch: dict[str, Any] = {"mode": "apply"}
+        if source.vmid:  # a host has no snapshot to return to
+            patch = careful_defaults.protected(patch, restart_services=careful)
         orders: dict[str, tuple[Kind, dict[str, Any]]] = {
-            "patch": ("patch", careful_defaults.policy({}) if careful and source.vmid else {"mode": "apply"}),
+            "patch": ("patch", patch),
             "reboot": ("reboot", {"reason": f"Proposed by {source.id}"}),
             "service_restart": ("restart", {"unit": action.argument}),
         }

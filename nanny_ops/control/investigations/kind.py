@@ -49,7 +49,7 @@ class ApprovedAction:
 
     investigation_id: str
     number: int
-    #: Whether the patch of a guest gets the careful defaults.
+    #: Whether the patch of a guest also restarts the services that use replaced files.
     careful: bool = False
 
 

@@ -64,6 +64,14 @@ def policy(given: Mapping[str, Any]) -> dict[str, Any]:
     return found
 
 
+def protected(given: Mapping[str, Any], *, restart_services: bool) -> dict[str, Any]:
+    """Return the fields of ``PatchTerms`` for a guest's patch that an investigation or the assistant proposes.
+
+    It is always protected and checked. Only restarts are a choice, since they interrupt the guest's users.
+    """
+    return policy({**given, "restart_services": restart_services})
+
+
 def terms(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a rollout or schedule: the given ones, and the defaults that go with them.
 

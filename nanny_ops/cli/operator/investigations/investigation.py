@@ -125,7 +125,7 @@ def approve(
     investigation: InvestigationId,
     number: Annotated[int, typer.Argument(metavar="ACTION", min=1, help="The number of a proposed action.")],
     careful: Annotated[
-        bool, typer.Option("--careful", help="Patch a guest with a snapshot, a health check and a rollback.")
+        bool, typer.Option("--careful", help="Let a guest's patch restart services that use replaced files.")
     ] = False,
     yes: Yes = False,
     watch: Annotated[
@@ -138,8 +138,8 @@ def approve(
         found = client.investigation(investigation)
         if number > len(found.actions):
             raise NotFound(f"There is no action {number}; this investigation proposes {len(found.actions) or 'none'}.")
-        if found.actions[number - 1].action == "patch" and not careful:
-            typer.echo(f"{NO_PROTECTION} For a guest, add --careful.", err=True)
+        if found.actions[number - 1].action == "patch" and found.target == "host":
+            typer.echo(NO_PROTECTION, err=True)
         if not (yes or confirm(printable(f"{_where(client, found)}: {effect(found.actions[number - 1])}?"))):
             raise typer.Exit(1)
         action = client.approve_action(found.id, number, careful=careful)

@@ -51,10 +51,7 @@ class Patch(Filter):
     reboot: bool = Field(default=False, description="Reboot where an update requires it, except nodes")
     always_reboot: bool = Field(default=False, description="Reboot each patched target, except nodes")
     require_snapshot: bool = Field(default=False, description="Patch only what can get a snapshot first")
-    careful: bool = Field(
-        default=False,
-        description="Recommended: check the services of guests, restart stale ones, and back up what gets no snapshot",
-    )
+    careful: bool = Field(default=False, description="Recommended: restart services of guests that use replaced files")
     when: Name = Field(default="now", description="now, tonight, saturday at 02:00, in 3 hours, or ISO 8601")
     window: Name | None = Field(default=None, description="A maintenance window to use instead of a time")
 
@@ -143,7 +140,7 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
     if args.require_snapshot:
         given["protect"] = "require-snapshot"
     if targets[0].vmid:
-        given = careful.policy(given) if args.careful else {"protect": "prefer-snapshot"} | given
+        given = careful.protected(given, restart_services=args.careful)
     # msgspec leaves plain defaults to the class, and the action would then show the policy without them.
     policy = replace(convert(given, PatchTerms))
     return RolloutRequest(

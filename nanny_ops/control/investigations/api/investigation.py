@@ -167,7 +167,9 @@ async def approve_investigation_action(
     number: Annotated[int, Path(ge=1, le=1000)],
     person: AsPerson,
     control: Control,
-    careful: Annotated[bool, Query(description="Give the patch of a guest the careful defaults.")] = False,
+    careful: Annotated[
+        bool, Query(description="Let a guest's patch restart services that use replaced files.")
+    ] = False,
 ) -> ProposedAction:
     """Approve a proposed action, which runs if a new check confirms it; needs the role that its order needs."""
     approvals = control.investigator.approvals

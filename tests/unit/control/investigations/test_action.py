@@ -1,8 +1,13 @@
 """An action of a site's rule runs only after an approval and a second check."""
 
+from datetime import datetime
 from functools import partial
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
 
 import pytest
+from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import Person
@@ -10,9 +15,12 @@ from nanny_ops.control.accounts.sessions import as_person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders import order_service
+from nanny_ops.control.patching import backup_storage
 from nanny_ops.errors import Conflict, Forbidden, NotFound
+from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.investigation import ProposedAction
 from tests.fakes.model import machine_output
+from tests.support import released_requests
 from tests.unit.control.investigations.site import AGENT, Site
 
 NO_INODES = {"output": "4096 1000 900 900 500 0\n"}
@@ -30,6 +38,33 @@ plan = [
   { do = "Gather facts.", action = "playbook", argument = "facts" },
 ]
 """
+#: What the agent of c9bab7e4 announces, the first that investigates guests.
+OLDEST_FEATURES = (
+    "patch", "investigation", "update", "reboot", "prune", "restart", "drain", "script-options", "protection", "hooks",
+    "probes", "dry-run-probes", "start-stopped", "qemu", "questions",
+)  # fmt: skip
+
+
+class ServedSite(Site):
+    """The same site in the store of an app, whose routes take the approvals."""
+
+    def __init__(self, api: TestClient, now: datetime, folder: Path) -> None:
+        self.api, self.database, self.now, self.folder = api, api.app.state.control.database, now, folder
+        self.machine, self.received, self.write = machine_output, [], self.database.write_now
+        (folder / "site.toml").write_text(RULE)
+        self.configure(rule_dir=folder)
+
+    async def approve_patch(self, **target: int) -> dict[str, Any]:
+        """Investigate a target, approve its patch as the released client does, and return the order."""
+        key = (await self.run(self.place(**target))).id
+        action = released_requests.send(self.api, "approve_action", investigation=key)
+        await self.run(action["check_id"])
+        return self.api.get(f"/api/patches/{self.get(key).actions[2].order_id}").raise_for_status().json()
+
+
+@pytest.fixture
+def served(fleet: TestClient, now: datetime, tmp_path: Path) -> ServedSite:
+    return ServedSite(fleet, now, tmp_path)
 
 
 @pytest.fixture
@@ -58,13 +93,43 @@ async def test_a_confirmed_action_is_ordered_once(site: Site, operator: Person) 
     assert site.orders("restart")[0].request["unit"] == "app.service"
 
 
-@pytest.mark.parametrize("careful", [False, True])
-async def test_a_patch_gets_the_careful_defaults_only_on_request(site: Site, operator: Person, careful: bool) -> None:
+@pytest.mark.parametrize("features", [ANNOUNCED, OLDEST_FEATURES], ids=["present agent", "oldest agent"])
+async def test_a_patch_that_the_released_client_approves_is_protected_and_checked(
+    served: ServedSite, features: tuple[str, ...]
+) -> None:
+    served.write(lambda tx: agent_store.change(tx, AGENT.id, features=list(features)))
+    patch = await served.approve_patch(vmid=100)
+    assert patch["protect"] == "prefer-snapshot"
+    assert [probe["kind"] for probe in patch["probes"]] == ["services"]
+    assert patch["rollback"] == "auto"
+    assert not patch["restart_services"]
+
+
+@pytest.mark.parametrize(("content", "chosen"), [("backup", "nas"), ("images", "")])
+async def test_an_approved_patch_may_make_a_backup_but_needs_no_storage_for_it(
+    served: ServedSite, monkeypatch: pytest.MonkeyPatch, content: str, chosen: str
+) -> None:
+    nas = Mock(status="available", content=content, kind="nfs", total=2**40, used=0)
+    nas.name = "nas"
+    monkeypatch.setattr(backup_storage, "on_node", lambda *_: {"nas": nas})
+    patch = await served.approve_patch(vmid=100)
+    assert patch["backup_storage"] == chosen
+
+
+async def test_the_patch_of_a_host_that_the_released_client_approves_is_ordered_as_before(served: ServedSite) -> None:
+    patch = await served.approve_patch()
+    assert patch["mode"] == "apply"
+    assert patch["protect"] == "none"
+    assert patch["probes"] == []
+
+
+async def test_a_careful_approval_adds_the_restart_of_services(site: Site, operator: Person) -> None:
     key, approvals = (await site.run(site.place(vmid=100))).id, site.investigator.approvals
-    action = site.write(lambda tx: approvals.approve(tx, operator, key, 3, site.now, careful=careful))
+    action = site.write(lambda tx: approvals.approve(tx, operator, key, 3, site.now, careful=True))
     await site.run(action.check_id)
     [placed] = site.orders("patch")
-    assert ("protect" in placed.request, "probes" in placed.request) == (careful, careful)
+    assert placed.request["protect"] == "prefer-snapshot"
+    assert placed.request["restart_services"]
 
 
 async def test_a_playbook_needs_an_admin_and_runs_on_the_target_alone(site: Site, operator: Person) -> None:

@@ -1,3 +1,4 @@
+import json
 from dataclasses import asdict, replace
 from datetime import timedelta
 
@@ -11,6 +12,7 @@ from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, Forbidden
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.window import WindowRequest
+from tests.support import released_requests
 from tests.unit.control.assistant.site import TEAM, Site
 
 QUESTION = (
@@ -62,15 +64,29 @@ async def test_a_named_window_is_used(site: Site) -> None:
     assert rollout.request["policy"]["dist_upgrade"]
 
 
-async def test_the_tool_keeps_its_defaults_and_a_conversation_gets_the_careful_ones(site: Site) -> None:
+def test_the_released_call_of_the_tool_gets_a_protected_and_checked_patch(site: Site) -> None:
+    arguments = json.loads(released_requests.RECORDED["patch_targets"]["body"])
+    site.approve(site.call("patch_targets", **arguments).actions[-1])
+    [rollout] = site.placed("rollout")
+    policy = rollout.request["policy"]
+    assert policy["protect"] == "prefer-snapshot"
+    assert policy["backup_storage"] == "@auto"
+    assert [probe["kind"] for probe in policy["probes"]] == ["services"]
+    assert not policy["restart_services"]
+
+
+def test_the_proposed_policy_shows_every_field(known: Site) -> None:
+    action = known.call("patch_targets", targets=["web1"]).actions[-1]
+    assert action.arguments["request"]["policy"].keys() == asdict(PatchTerms(mode="apply")).keys()
+
+
+async def test_careful_and_a_conversation_add_only_the_restart_of_services(site: Site) -> None:
     [asked] = (await site.ask("patch web1")).pending_actions
-    plain, careful = (
-        site.call("patch_targets", targets=["web1"], **more).actions[-1] for more in ({}, {"careful": True})
-    )
-    assert plain.arguments["request"]["policy"] == asdict(PatchTerms(mode="apply", protect="prefer-snapshot"))
-    policy = careful.arguments["request"]["policy"]
-    assert (policy["restart_services"], policy["backup_storage"]) == (True, "@auto")
-    assert asked.arguments["request"]["policy"] == policy
+    plain = site.call("patch_targets", targets=["web1"]).actions[-1]
+    careful = site.call("patch_targets", targets=["web1"], careful=True).actions[-1]
+    expected = plain.arguments["request"]["policy"] | {"restart_services": True}
+    assert careful.arguments["request"]["policy"] == expected
+    assert asked.arguments["request"]["policy"] == expected
 
 
 def test_a_node_is_never_rebooted(known: Site) -> None:

@@ -61,7 +61,9 @@ options:
     description: The number of the action to approve.
     type: int
   careful:
-    description: Give the approved patch of a guest the careful defaults; otherwise it has no snapshot and no rollback.
+    description:
+      - Let the approved patch of a guest restart the services that use replaced files.
+      - With or without it, that patch gets a snapshot or backup where possible, a health check and a rollback.
     type: bool
     version_added: 0.4.0
   wait:
