@@ -11,8 +11,8 @@ from nanny_ops.lab.lab import Lab
 from tests.e2e.agent_process import processes_naming
 from tests.e2e.site import Site
 
-#: Five nodes with a real container each, so that five schedules of one fault run at once; the other guests are
-#: two simulated containers and three machines, which only report.
+#: Five nodes with a real container each; the other guests are two simulated containers and three machines, which
+#: only report.
 PLAN = LabPlan(nodes=5, guests=10, real=5)
 
 

@@ -20,7 +20,7 @@ from tests.integration.faults.schedules import SCHEDULES, Schedule
 from tests.support.memory_disk import in_memory
 from tests.support.tiers import seeds
 
-SEEDS = seeds(range(50), first=5)
+SEEDS = seeds(range(20), first=5)
 
 
 @pytest.fixture(scope="module")

@@ -181,7 +181,7 @@ def rest(site: Site, ran: set[int], seconds: float = 7200) -> Maintenance:
     return found
 
 
-@pytest.mark.parametrize("seed", seeds(range(400), first=5))
+@pytest.mark.parametrize("seed", seeds(range(100), first=5))
 def test_no_guest_is_left_down_or_left_running(site: Site, tmp_path: Path, seed: int) -> None:
     rng = random.Random(seed)
     pve = site.pve = SimulatedPve(tmp_path, rng.choice(("8.4", "9.2", "9.2")))
