@@ -15,7 +15,7 @@ from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import REAL
 from tests.support.tree import ROOT
 
-STAGES = ["setup", "lint", "test", "test rest", "coverage-of-spec"]
+STAGES = ["setup", "lint", "test", "test rest", "coverage-of-spec", "test turn"]
 IMPORT = re.compile(r"^(?:from|import) (\w[\w.]*)(?: import (\([^)]*\)|.*))?", re.MULTILINE)
 
 
@@ -60,10 +60,10 @@ def _ci(tmp_path: Path, failing: str, work: str = "") -> tuple["subprocess.Compl
     return done, [call for call in (tmp_path / "calls").read_text().splitlines() if call != "images"]
 
 
-@pytest.mark.parametrize("failing", ["nothing", *STAGES[1:], "test due --fit"])
+@pytest.mark.parametrize("failing", ["nothing", *STAGES[1:]])
 def test_ci_runs_and_times_every_stage_and_fails_if_one_does(tmp_path: Path, failing: str) -> None:
     done, calls = _ci(tmp_path, failing)
-    assert calls == [*STAGES, "test due --fit"]
+    assert calls == STAGES
     assert done.returncode == (0 if failing == "nothing" else 1)
     assert list(durations.read_measured(tmp_path / ".cache/durations").stages) == STAGES
 

@@ -1,6 +1,7 @@
 """Every test is quick, in the rest or in one shard, and the proofs of a safe night are in each run of CI."""
 
 import subprocess
+import sys
 
 import pytest
 
@@ -8,8 +9,9 @@ from tests.support import durations, suite
 from tests.support.lanes import Lane
 from tests.support.machines.images import IMAGES
 from tests.support.molecule.scenario import names
+from tests.support.processes import TIME_LIMIT
 from tests.support.shards import SHARDS, Shard, shard_of
-from tests.support.tiers import NIGHT, REAL, RECORDED, is_quick
+from tests.support.tiers import NIGHT, PROMISES, REAL, RECORDED, SQLITE_ONLY, is_quick
 from tests.support.tree import ROOT
 
 #: They need a Java or a model, and have a word of their own after ``./run test``.
@@ -49,11 +51,8 @@ def test_a_shard_gets_and_collects_the_places_that_it_names(shard: Shard) -> Non
 
 
 def test_the_tables_name_files_and_images_that_exist() -> None:
-    for path in {*NIGHT, *(path for shard in SHARDS for path in shard.paths)}:
-        if "*" in path:
-            assert subprocess.check_output(["git", "ls-files", path], cwd=ROOT), path
-        else:
-            assert (ROOT / path).exists(), path
+    for path in {*NIGHT, *SQLITE_ONLY, *(path for shard in SHARDS for path in shard.files + shard.repeats)}:
+        assert (ROOT / path).exists(), path
     assert {image for shard in SHARDS for image in shard.images} <= IMAGES.keys()
 
 
@@ -76,6 +75,14 @@ def test_a_unit_test_is_quick_unless_it_is_recorded_as_slow_or_needs_more(monkey
 def test_a_proof_of_a_safe_night_is_in_no_shard(path: str) -> None:
     assert shard_of(path, is_repeat=False) is None
     assert "mark.repeat" not in (ROOT / path).read_text()
+
+
+@pytest.mark.process
+def test_the_proof_of_each_promise_is_in_every_run() -> None:
+    files = sorted({durations.file_of(test) for test in PROMISES.values()})
+    argv = [sys.executable, "-m", "pytest", "--collect-only", "--quiet", "-m", suite.REST, *files]
+    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=TIME_LIMIT, check=True)
+    assert [promise for promise, test in PROMISES.items() if test not in done.stdout.splitlines()] == []
 
 
 def test_a_shard_plays_each_molecule_scenario() -> None:

@@ -1,7 +1,7 @@
 """The committed table of durations, and ``./run durations``, which writes the last measurements into it.
 
-The table decides which tests are quick, which files begin first, and how many shards fit into a run of CI. It has only
-what is slow. No test asserts a figure of it.
+The table decides which tests are quick, and which files begin first. It has only what is slow.
+No test asserts a figure of it.
 """
 
 import re
@@ -83,13 +83,6 @@ def write(durations: Durations, table: Path = TABLE) -> None:
     table.write_text("\n".join(lines) + "\n")
 
 
-def note_stage(name: str, seconds: float, folder: Path = MEASURED) -> None:
-    """Add a stage to the measurements, as ``.ci/run`` does."""
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / STAGES).open("a") as file:
-        file.write(f"{name}\t{seconds:.0f}\n")
-
-
 def read_measured(folder: Path) -> Durations:
     """Add up the lines of ``tests/support/stopwatch.py``; of what ran twice, the later time counts."""
     tests: dict[str, tuple[Seconds, list[str]]] = {}
@@ -131,7 +124,7 @@ def main() -> int:
     """Write the measurements into the table."""
     measured = read_measured(MEASURED)
     if measured == Durations():
-        print("./run durations: nothing has been measured; run .ci/run or ./run test due first.", file=sys.stderr)
+        print("./run durations: nothing has been measured; run .ci/run first.", file=sys.stderr)
         return 2
     new = updated(read(), measured)
     write(new)

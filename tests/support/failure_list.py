@@ -1,17 +1,11 @@
-"""The pytest plugin that lists failed tests: their errors for the end of ``.ci/run``, their files for a second try."""
+"""The pytest plugin that keeps the errors of failed tests, which ``.ci/run`` prints at its end."""
 
 from pathlib import Path
 
 import pytest
 
-from tests.support.durations import file_of
-
 #: The lines of an error that are kept, and their length.
 LINES, WIDTH = 8, 240
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--failed-files", type=Path, metavar="FILE", help="write the files of failed tests there")
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
@@ -19,8 +13,6 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     is_worker = hasattr(config, "workerinput")  # of xdist, whose first process has all reports
     if not failed or is_worker:
         return
-    if listing := config.getoption("failed_files"):
-        listing.write_text("\n".join(sorted({file_of(report.nodeid) for report in failed})))
     if folder := config.getoption("measure"):
         _write_errors(folder, failed)
 

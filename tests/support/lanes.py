@@ -6,15 +6,13 @@ import sys
 import tempfile
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import IO
 
 from tests.support.tree import ROOT
 
-#: Pytest's exit codes where tests have failed, and where the options leave a call without tests.
-TESTS_FAILED, NO_TESTS = 1, 5
-#: More failed files than these are no chance, and get no second try.
-MAX_TRIED_AGAIN = 5
+#: Pytest's exit code where the options leave a call without tests.
+NO_TESTS = 5
 
 
 @dataclass(frozen=True)
@@ -23,8 +21,6 @@ class Step:
 
     argv: tuple[str, ...]
     prepares: bool = False
-    #: The call of pytest, without paths, that gives failed files a second try; empty if they get none.
-    again: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return shlex.join(self.argv).replace(f"{ROOT}/", "")
@@ -42,8 +38,6 @@ class Runner:
     tested: bool = False
     #: Set by Ctrl-C, which also reaches the running commands. They are waited for, as they remove their containers.
     interrupted: bool = False
-    #: The files that failed, and passed at their second try.
-    flaky: list[str] = field(default_factory=list)
 
     def run(self, lanes: Sequence[Lane]) -> bool:
         """Return whether all passed. The first lane prints as it goes, and the others after it."""
@@ -72,7 +66,7 @@ class Runner:
             if self.interrupted:
                 return False
             print(f"$ {step}", file=output, flush=True)
-            code = 0 if self.dry_run else self._call(step, output)
+            code = 0 if self.dry_run else subprocess.call(step.argv, cwd=ROOT, stdout=output, stderr=output)
             if step.prepares:
                 if code != 0:
                     return False
@@ -80,19 +74,3 @@ class Runner:
                 self.tested = True
                 passed = passed and code == 0
         return passed
-
-    def _call(self, step: Step, output: IO[str]) -> int:
-        """Return the exit code. A file is tried again as a whole, since its tests share servers and machines."""
-        if not step.again:
-            return subprocess.call(step.argv, cwd=ROOT, stdout=output, stderr=output)
-        with tempfile.NamedTemporaryFile("r") as listing:
-            code = self._call(Step((*step.argv, f"--failed-files={listing.name}")), output)
-            files = listing.read().splitlines()
-        if code != TESTS_FAILED or not files or len(files) > MAX_TRIED_AGAIN or self.interrupted:
-            return code
-        second_try = Step((*step.again, *files))
-        print(f"A second try:\n$ {second_try}", file=output, flush=True)
-        if self._call(second_try, output) != 0:
-            return code
-        self.flaky += files
-        return 0

@@ -1,31 +1,14 @@
-"""What a change selects: the unit tests that mirror its files, and the shards that are due."""
+"""Which tests a run takes: the unit tests that mirror changed files, the shards that are due, and those of CI."""
 
-import hashlib
-import subprocess
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 
-from tests.support.durations import Durations
+from tests.support.passes import CHANGED, Pass
 from tests.support.shards import SHARDS, Shard
-from tests.support.tree import ROOT
+from tests.support.tree import ROOT, git
 
-PASSED = ROOT / "tests/passed-shards.tsv"
-HEADER = "shard\tpassed at\thash of what it covers"
-#: Seconds that CI plans for; it is to end within 55 minutes.
-CI_TIME = 52 * 60.0
-#: Seconds that are assumed until they are measured: for the stages of every run together, and for a shard.
-EVERY_RUN = 35 * 60.0
-ONE_SHARD = 12 * 60.0
-
-
-@dataclass(frozen=True)
-class Pass:
-    """When a shard last passed, in ISO form, and the hash of what it covered then."""
-
-    at: str = ""
-    digest: str = ""
+#: Seconds that a run of CI has for shards, after the tests of every run.
+ROOM = 8 * 60
 
 
 def mirrors(changed: Iterable[str]) -> list[str]:
@@ -44,7 +27,7 @@ def mirrors(changed: Iterable[str]) -> list[str]:
 
 def uncommitted() -> list[str]:
     """Return the files that differ from the last commit."""
-    return _git(ROOT, "diff", "--name-only", "HEAD") + _git(ROOT, "ls-files", "--others", "--exclude-standard")
+    return git(ROOT, "diff", "--name-only", "HEAD") + git(ROOT, "ls-files", "--others", "--exclude-standard")
 
 
 def named(word: str) -> Shard | None:
@@ -52,57 +35,39 @@ def named(word: str) -> Shard | None:
     return next((shard for number, shard in enumerate(SHARDS, 1) if word in {shard.name, str(number)}), None)
 
 
-def in_turn() -> Shard:
-    """Return the shard whose turn it is, by the number of commits."""
-    return SHARDS[int(_git(ROOT, "rev-list", "--count", "HEAD")[0]) % len(SHARDS)]
+def due(passes: Mapping[str, Pass], commit: str, shards: Sequence[Shard] = SHARDS) -> list[Shard]:
+    """Return the shards that have not passed on a commit; with uncommitted changes, that is all of them."""
+    if commit.endswith(CHANGED):
+        return list(shards)
+    return [shard for shard in shards if shard.name not in passes or passes[shard.name].commit != commit]
 
 
-def digest_of(shard: Shard, root: Path = ROOT) -> str:
-    """Return the hash of the files that a shard covers, as they are now, committed or not."""
-    digest = hashlib.sha256()
-    for name in sorted(set(_git(root, "ls-files", "--cached", "--others", "--exclude-standard", *shard.paths))):
-        if (root / name).is_file():
-            digest.update(name.encode() + hashlib.sha256((root / name).read_bytes()).digest())
-    return digest.hexdigest()[:16]
+def turns(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS) -> list[list[Shard]]:
+    """Divide the shards into turns that each fit into a run of CI.
 
-
-def read_passes(table: Path = PASSED) -> dict[str, Pass]:
-    """Return the last pass of each shard that has one."""
-    rows = [line.split("\t") for line in table.read_text().splitlines()[1:]]
-    return {name: Pass(at, digest) for name, at, digest in rows}
-
-
-def note_pass(shard: Shard, digest: str, table: Path = PASSED) -> None:
-    """Write down that a shard has passed, with the hash from before it began."""
-    passes = read_passes(table)
-    passes[shard.name] = Pass(f"{datetime.now(UTC):%Y-%m-%dT%H:%MZ}", digest)
-    lines = [f"{name}\t{last.at}\t{last.digest}" for name, last in sorted(passes.items())]
-    table.write_text("\n".join([HEADER, *lines]) + "\n")
-
-
-def due(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS, root: Path = ROOT) -> list[Shard]:
-    """Return the shards whose code has changed since they passed; the one that has waited longest is first."""
-    last = {shard: passes.get(shard.name, Pass()) for shard in shards}
-    changed = [shard for shard in shards if last[shard].digest != digest_of(shard, root)]
-    return sorted(changed, key=lambda shard: last[shard].at)
-
-
-def fitting(shards: Sequence[Shard], durations: Durations) -> list[Shard]:
-    """Return those of the shards that fit into a run of CI, and the first in any case, so that none waits for ever.
-
-    Only recorded durations count, and never the clock: a commit gets the same tests on a slow day.
+    A shard that is longer, or has no recorded duration, is a turn by itself. Only recorded durations count, and never
+    the clock, so a commit gets the same tests on a slow day.
     """
-    every_run = [seconds.wall for name, seconds in durations.stages.items() if not name.startswith("shard ")]
-    left = CI_TIME - (sum(every_run) or EVERY_RUN)
-    chosen: list[Shard] = []
+
+    def seconds(shard: Shard) -> int:
+        return passes[shard.name].seconds if shard.name in passes else ROOM
+
+    found: list[list[Shard]] = []
     for shard in shards:
-        recorded = durations.stages.get(f"shard {shard.name}")
-        seconds = recorded.wall if recorded else ONE_SHARD
-        if seconds <= left or not chosen:
-            chosen.append(shard)
-            left -= seconds
-    return chosen
+        for turn in found:
+            if sum(map(seconds, turn)) + seconds(shard) <= ROOM:
+                turn.append(shard)
+                break
+        else:
+            found.append([shard])
+    return found
 
 
-def _git(root: Path, *words: str) -> list[str]:
-    return subprocess.run(["git", *words], cwd=root, capture_output=True, text=True, check=True).stdout.splitlines()
+def in_turn(all_turns: Sequence[list[Shard]], commits: int) -> list[Shard]:
+    """Return the turn of a commit. The length of its history decides, since CI can write nothing back."""
+    return all_turns[commits % len(all_turns)]
+
+
+def commit_count() -> int:
+    """Return the number of commits up to this one."""
+    return int(git(ROOT, "rev-list", "--count", "HEAD")[0])

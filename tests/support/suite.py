@@ -9,7 +9,7 @@ from typing import NoReturn
 
 from nanny_ops.lab.guests import lxc
 from tests.spec.rows import RECORD
-from tests.support import durations, selection
+from tests.support import durations, passes, selection
 from tests.support.durations import UNITS
 from tests.support.lanes import Lane, Runner, Step
 from tests.support.shards import SHARDS, Shard
@@ -40,15 +40,13 @@ class Plan:
         self.options = tuple(options)
 
     def pytest(self, marks: str, *words: str, processes: int | str = 0, before: Sequence[str] = ()) -> Step:
-        """Return a call of pytest. A whole run under CI's rules is measured, and has a second try."""
-        call = (*before, sys.executable, "-m", "pytest", "-m", marks)
-        argv = [*call, *words]
+        """Return a call of pytest. A whole run under CI's rules is measured."""
+        argv = [*before, sys.executable, "-m", "pytest", "-m", marks, *words]
         if processes:
             argv += ["-n", str(processes)]
-        if self.options or os.environ.get("CI") != "true":
-            return Step((*argv, *self.options))
-        measure = f"--measure={durations.MEASURED}"
-        return Step((*argv, measure), again=(*call, measure))
+        if not self.options and os.environ.get("CI") == "true":
+            argv.append(f"--measure={durations.MEASURED}")
+        return Step((*argv, *self.options))
 
     def collection(self) -> Step:
         """Return the collection's own unit tests; from another root, their modules' names would hide Ansible."""
@@ -74,10 +72,10 @@ class Plan:
         return [steps]
 
     def rest(self) -> list[Lane]:
-        # Tests of machines and agents mostly wait, so they get more processes than there are cores. Unit tests compute
-        # meanwhile, and give way a little; at a lower priority, a program that they start would take minutes.
-        units = self.pytest(REST, *UNITS, processes=2, before=("nice", "-n", "2"))
-        return [[images(), self.pytest(REST, *SLOW, processes=6)], [units, self.collection()]]
+        # Unit tests compute, and beside machines they would get a tenth of a core, so they come first. Tests of
+        # machines and agents wait for half of their time, so two of them share a core.
+        units = self.pytest(REST, *UNITS, processes=2)
+        return [[units, self.collection(), images(), self.pytest(REST, *SLOW, processes=4)]]
 
     def unit(self) -> list[Lane]:
         return [[self.pytest("not postgres and not process", *UNITS, processes="auto"), self.collection()]]
@@ -112,7 +110,7 @@ class Plan:
     def whole(self) -> list[Lane]:
         """Most of ``./run test full``."""
         units = self.pytest("", *UNITS, processes=3)
-        return [[images("--all"), units, self.collection(), self.pytest(f"not {ROLES}", *SLOW, processes=6)]]
+        return [[images("--all"), units, self.collection(), self.pytest(f"not {ROLES}", *SLOW, processes=4)]]
 
     def paths(self) -> list[Lane]:
         """The files and folders among the options."""
@@ -159,7 +157,7 @@ def left_out() -> str:
     if missing := lxc.missing():
         lines.append(f"- A real patch and a real rollback: ./run test, as root. {' '.join(missing)}")
     lines.append("- Slow unit tests, and tests with servers, containers or machines: ./run test rest, as root.")
-    lines.append("- The shards, such as the browser, upgrades and the collection: ./run test due, as root.")
+    lines.append("- The shards, such as Molecule, other distributions and Debian 13: ./run test due, as root.")
     return "\n".join(lines)
 
 
@@ -182,57 +180,45 @@ def run_parts(word: str, options: Sequence[str], runner: Runner) -> list[str]:
 
 
 def run_shards(shards: Sequence[Shard], options: Sequence[str], runner: Runner) -> list[str]:
-    """Run shards, note which have passed as a whole, and return the names of those that failed."""
+    """Run shards, note those that have passed as a whole, and return the names of those that failed."""
     os.environ["CI"] = "true"  # a skip is then a failure, so that it cannot count as a pass
     failed = []
     for shard in shards:
         print(f"== shard {shard.name}", flush=True)
-        digest, began = selection.digest_of(shard), time.monotonic()
+        commit, began = passes.commit_under_test(), time.monotonic()
         passed = runner.run(Plan(options).shard(shard))
         if runner.interrupted:
             break
         if not passed:
             failed.append(f"shard {shard.name}")
-        if not options and not runner.dry_run:
-            durations.note_stage(f"shard {shard.name}", time.monotonic() - began)
-            if passed:
-                selection.note_pass(shard, digest)
+        elif not options and not runner.dry_run:
+            passes.note(shard.name, commit, time.monotonic() - began)
     return failed
 
 
 def run_due(options: Sequence[str], runner: Runner) -> list[str]:
-    """Run the shards that are due; with ``--fit`` those that CI has time for."""
-    due = selection.due(selection.read_passes())
-    chosen = due
-    if "--fit" in options:
-        # A shard may also break through code that it does not cover, so spare time goes to one that is not due.
-        chosen = selection.fitting(due, durations.read()) or [selection.in_turn()]
-    elif not due:
-        print("No shard is due.")
+    """Run the shards that have not passed on this commit."""
+    due = selection.due(passes.read(), passes.commit_under_test())
+    if not due:
+        print("Every shard has passed on this commit.")
         sys.exit(0)
-    failed = run_shards(chosen, [option for option in options if option != "--fit"], runner)
-    if others := [shard.name for shard in due if shard not in chosen]:
-        print(f"\nDue, but left out for lack of time: {', '.join(others)}. ./run test due runs them.")
-    return failed
+    return run_shards(due, options, runner)
+
+
+def run_turn(options: Sequence[str], runner: Runner) -> list[str]:
+    """Run the shards that CI takes for this commit."""
+    turns = selection.turns(passes.read())
+    return run_shards(selection.in_turn(turns, selection.commit_count()), options, runner)
 
 
 def run_one_shard(words: list[str], runner: Runner) -> list[str]:
-    """Run the shard that the first word names, or the one whose turn it is."""
-    if not words or words[0].startswith("-"):
-        return run_shards([selection.in_turn()], words, runner)
-    shard = selection.named(words[0])
+    """Run the shard that the first word names."""
+    name = words[0] if words else ""
+    shard = selection.named(name)
     if shard is None:
         known = ", ".join(f"{number} {one.name}" for number, one in enumerate(SHARDS, 1))
-        refuse(f"there is no shard '{words[0]}'; there are: {known}")
+        refuse(f"there is no shard '{name}'; there are: {known}")
     return run_shards([shard], words[1:], runner)
-
-
-def report_flaky(files: Sequence[str]) -> None:
-    """Name the files here, and below their errors in the last lines of ``.ci/run``."""
-    line = f"FLAKY: these failed, and passed at a second try. Find the cause and mend it: {' '.join(files)}"
-    print(line, flush=True)
-    with (durations.MEASURED / "failures").open("a") as failures:
-        print(line, file=failures)
 
 
 def main(argv: Sequence[str]) -> int:
@@ -243,14 +229,14 @@ def main(argv: Sequence[str]) -> int:
     signal.signal(signal.SIGINT, lambda *_: setattr(runner, "interrupted", True))
     if word == "due":
         failed = run_due(words, runner)
+    elif word == "turn":
+        failed = run_turn(words, runner)
     elif word == "shard":
         failed = run_one_shard(words, runner)
     else:
         failed = run_parts(word, words, runner)
     if runner.interrupted:
         return INTERRUPTED
-    if runner.flaky:
-        report_flaky(runner.flaky)
     if failed:
         print(f"Failed: {', '.join(failed)}", flush=True)
         return 1

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 import pytest
 
 from tests.support import durations
+from tests.support.released import RELEASED
 from tests.support.shards import shard_of
 
 #: The Debians of whole machines.
@@ -22,6 +23,26 @@ NIGHT = (
     "tests/machines/test_verdicts.py",
     "tests/machines/test_wordpress_nights.py",
 )
+#: A promise to users -> the test that proves it in every run of CI, although the rest of its file is in a shard.
+PROMISES = {
+    "the last release is upgraded with its data": (
+        "tests/machines/test_upgrade.py::test_the_container_of_a_released_installer_is_upgraded_with_its_node"
+        f"[{list(RELEASED)[-1]}]"
+    ),
+    "a Compose project is rolled back": (
+        "tests/integration/applications/test_verdict.py"
+        "::test_an_update_that_migrates_and_then_fails_is_rolled_back_with_its_data"
+    ),
+    "a guest is upgraded to the next Debian": (
+        "tests/e2e/releases/test_release_upgrade.py"
+        "::test_a_guest_is_upgraded_and_serves_its_data_though_the_agent_is_killed_meanwhile"
+    ),
+    "clones find the guilty package": (
+        "tests/e2e/releases/test_rehearsal.py"
+        "::test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updates_in_the_same_run"
+    ),
+    "a guest is patched in the console": "tests/e2e/test_console.py::test_review_a_dry_run_and_watch_the_patch",
+}
 #: The patch and the rollback of a real container that ``./run test`` has as root.
 REAL = (
     "tests/e2e/test_patch_container.py::test_an_apply_upgrades_exactly_what_it_reports",
@@ -30,6 +51,13 @@ REAL = (
 RECORDED = durations.read()
 #: The SQL is here. Other unit tests that ask for the fixture ``database`` are repeats on PostgreSQL.
 STORE = re.compile(r"tests/unit/control/(db/|\w+/(store/|test_store))")
+#: These play nights for weeks. They prove decisions, and the other tests of their features run on PostgreSQL.
+SQLITE_ONLY = (
+    "tests/unit/control/rollouts/test_lock.py",
+    "tests/unit/control/rollouts/test_recheck.py",
+    "tests/unit/control/schedules/test_after_failure.py",
+    "tests/unit/control/schedules/test_year.py",
+)
 
 
 def is_full() -> bool:
@@ -62,10 +90,16 @@ def rank(nodeid: str) -> tuple[bool, float]:
     return file not in NIGHT, -RECORDED.files.get(file, durations.Seconds()).wall
 
 
+def is_on_postgres(item: pytest.Item) -> bool:
+    """Return whether a test has the fixture ``database`` in its form for PostgreSQL."""
+    return hasattr(item, "callspec") and item.callspec.params.get("database") == "postgres"
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Mark the repeats on PostgreSQL and on Debian 13, and then the tests of each shard and the quick ones."""
-    parameters = item.callspec.params if hasattr(item, "callspec") else {}
-    if parameters.get("database") == "postgres" and not STORE.match(item.nodeid):
+    if item.nodeid in PROMISES.values():
+        return
+    if is_on_postgres(item) and not STORE.match(item.nodeid):
         item.add_marker(pytest.mark.repeat)
     if item.nodeid.startswith("tests/machines/") and suite_of(item.nodeid) == SUITES[1]:
         item.add_marker(pytest.mark.repeat)
@@ -77,5 +111,6 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Begin with the longest files."""
+    """Drop the repeats of long simulations, and begin with the longest files."""
+    items[:] = [item for item in items if not (is_on_postgres(item) and item.nodeid.startswith(SQLITE_ONLY))]
     items.sort(key=lambda item: rank(item.nodeid))

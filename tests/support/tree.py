@@ -89,3 +89,9 @@ def tracked_files() -> list[Path]:
     listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     done = subprocess.run(listing, cwd=ROOT, check=True, capture_output=True, timeout=TIME_LIMIT)
     return [path for name in done.stdout.decode().split("\0") if name and (path := ROOT / name).is_file()]
+
+
+def git(root: Path, *words: str) -> list[str]:
+    """Return the lines that git prints in a repository."""
+    done = subprocess.run(["git", *words], cwd=root, capture_output=True, text=True, check=True, timeout=TIME_LIMIT)
+    return done.stdout.splitlines()

@@ -47,7 +47,17 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "diagnosis": lambda cache: machine_image(cache, "bookworm", more=PACKAGES),
 }
 #: What ``./run test rest`` boots; shards and ``./run test full`` need the others.
-USUAL = ("demo", "machine-12", "machine-12-demo", "machine-13", "machine-13-demo", "services", "wordpress")
+USUAL = (
+    "demo",
+    "machine-12",
+    "machine-12-demo",
+    "machine-13",
+    "machine-13-demo",
+    "services",
+    "wordpress",
+    "release",
+    "docker",
+)
 
 
 log = logging.getLogger(__name__)

@@ -1,51 +1,60 @@
 """Which shards are due, and which of them CI runs."""
 
-import subprocess
 from pathlib import Path
 
-from tests.support import selection
-from tests.support.durations import Durations, Seconds
-from tests.support.selection import Pass
+from tests.support import passes, selection
+from tests.support.passes import Pass
 from tests.support.shards import SHARDS, Shard
+from tests.support.tree import git
 
-ONE, TWO, THREE = (Shard(name, covers=(name,), files=(f"test_{name}.py",)) for name in ("one", "two", "three"))
-
-
-def test_a_shard_is_due_from_a_change_of_its_code_or_tests_until_it_passes(tmp_path: Path) -> None:
-    subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
-    table = tmp_path / "passed.tsv"
-    table.write_text(selection.HEADER + "\n")
-    (tmp_path / "one").mkdir()
-
-    def due() -> list[Shard]:
-        return selection.due(selection.read_passes(table), [ONE, TWO], tmp_path)
-
-    assert due() == [ONE, TWO]
-    selection.note_pass(TWO, selection.digest_of(TWO, tmp_path), table)
-    for name, text in (("one/a.py", "new"), ("one/a.py", "changed"), ("test_one.py", "")):
-        selection.note_pass(ONE, selection.digest_of(ONE, tmp_path), table)
-        assert due() == []
-        (tmp_path / name).write_text(text)
-        assert due() == [ONE]
+ONE, TWO, THREE = SOME = [Shard("one"), Shard("two"), Shard("three")]
 
 
-def test_the_shard_that_has_waited_longest_is_first() -> None:
-    passes = {"one": Pass("2026-02-01T00:00Z", "old"), "two": Pass("2026-01-01T00:00Z", "old")}
-    assert selection.due(passes, [ONE, TWO, THREE]) == [THREE, TWO, ONE]
+def commit(root: Path) -> None:
+    git(root, "add", "--all")
+    git(root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--message=Change")
 
 
-def _minutes(every_run: int, **shards: int) -> Durations:
-    stages = {f"shard {name}": Seconds(minutes * 60) for name, minutes in shards.items()}
-    return Durations(stages={"test rest": Seconds(every_run * 60), **stages})
+def due(root: Path) -> list[Shard]:
+    return selection.due(passes.read(root), passes.commit_under_test(root), [ONE, TWO])
 
 
-def test_ci_takes_the_shards_that_fit_and_at_least_one() -> None:
-    shards = [ONE, TWO, THREE]
-    assert selection.fitting(shards, _minutes(35, one=5, two=5, three=5)) == shards
-    assert selection.fitting(shards, _minutes(35, one=10, two=10, three=5)) == [ONE, THREE]
-    assert selection.fitting(shards, _minutes(60, one=5, two=5, three=5)) == [ONE]
-    assert selection.fitting(shards, Durations()) == [ONE]
-    assert selection.fitting([], Durations()) == []
+def test_a_shard_is_due_until_it_passes_on_this_very_commit(tmp_path: Path) -> None:
+    git(tmp_path, "init")
+    (tmp_path / "tests").mkdir()
+    (tmp_path / passes.TABLE).write_text(passes.HEADER + "\n")
+    commit(tmp_path)
+    assert due(tmp_path) == [ONE, TWO]
+
+    passes.note("two", passes.commit_under_test(tmp_path), 61.4, tmp_path)
+    assert passes.read(tmp_path)["two"].seconds == 61
+    assert due(tmp_path) == [ONE]
+
+    (tmp_path / "new.py").touch()
+    passes.note("one", passes.commit_under_test(tmp_path), 5, tmp_path)
+    assert due(tmp_path) == [ONE, TWO]
+
+    commit(tmp_path)
+    assert due(tmp_path) == [ONE, TWO]
+
+
+def took(**shares_of_the_room: float) -> dict[str, Pass]:
+    return {name: Pass("", "", round(share * selection.ROOM)) for name, share in shares_of_the_room.items()}
+
+
+def test_a_turn_has_the_shards_that_fit_together() -> None:
+    assert selection.turns(took(one=0.3, two=0.3, three=0.3), SOME) == [SOME]
+    assert selection.turns(took(one=0.6, two=0.6, three=0.3), SOME) == [[ONE, THREE], [TWO]]
+
+
+def test_a_shard_that_is_long_or_was_never_measured_is_a_turn_by_itself() -> None:
+    assert selection.turns(took(one=1.5, three=0.1), SOME) == [[ONE], [TWO], [THREE]]
+
+
+def test_successive_commits_take_every_shard_once() -> None:
+    turns = selection.turns(passes.read())
+    taken = [shard.name for commits in range(100, 100 + len(turns)) for shard in selection.in_turn(turns, commits)]
+    assert sorted(taken) == sorted(shard.name for shard in SHARDS)
 
 
 def test_a_shard_is_found_by_name_or_number() -> None:
