@@ -20,6 +20,7 @@ from tests.machines.conftest import need_machines
 from tests.support.built import built_package
 from tests.support.machines.file_tree import differences, of_system
 from tests.support.machines.tls_proxy import TlsProxy
+from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.machine
@@ -50,6 +51,7 @@ class Node:
     """A machine, its control plane, and what both were before the first package."""
 
     machine: SystemdMachine
+    suite: str
     packages: dict[str, Path]
     proxy: TlsProxy
     operator: httpx.Client
@@ -61,7 +63,7 @@ class Node:
         """Install a version from its file, as a person does, and return what apt says."""
         self.machine.put(self.packages[version], "/root/agent.deb")
         quiet = ["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "--yes", "--no-install-recommends"]
-        return self.machine.must(*quiet, *options, "/root/agent.deb", timeout=120)
+        return self.machine.must(*quiet, *options, "/root/agent.deb", timeout=TIME_LIMIT)
 
     def write(self, path: str, text: str | bytes) -> None:
         """Write a file of root's."""
@@ -94,7 +96,7 @@ class Node:
         return self.machine.run(["journalctl", "--no-pager", "-n", "60"]).stdout.decode()
 
 
-@pytest.fixture(scope="module", params=SUITES)
+@pytest.fixture(params=SUITES)
 def node(
     request: pytest.FixtureRequest,
     tmp_path_factory: pytest.TempPathFactory,
@@ -111,10 +113,26 @@ def node(
     ):
         machine.must("mkdir", "/etc/pve")  # as on a node, where a group may read what is below
         python = machine.must("python3", "-c", DISTRIBUTIONS)
-        yield Node(machine, packages, proxy, operator, admin, of_system(machine.rootfs), python)
+        yield Node(machine, request.param, packages, proxy, operator, admin, of_system(machine.rootfs), python)
 
 
-def test_package_installs_offline_without_changing_system_python(node: Node) -> None:
+def test_the_package_is_installed_upgraded_and_purged(node: Node) -> None:
+    """Each step begins with what the one before has left."""
+    package_installs_offline_without_changing_system_python(node)
+    unregistered_agent_stays_inactive_without_failing(node)
+    packaged_agent_registers_with_a_token_and_reports(node)
+    agent_starts_again_after_a_reboot(node)
+    an_upgrade_keeps_the_identity_and_a_running_job(node)
+    downgrade_keeps_the_identity_and_a_running_job(node)
+    if node.suite == SUITES[0]:  # one Debian proves these
+        an_upgrade_that_lost_its_power_is_finished_afterwards(node)
+        a_job_of_the_agent_can_upgrade_the_agent(node)
+    python_upgrade_recompiles_and_restarts_the_agent(node)
+    remove_keeps_the_identity_and_job_for_a_reinstall(node)
+    nothing_is_left_when_it_is_purged(node)
+
+
+def package_installs_offline_without_changing_system_python(node: Node) -> None:
     said = node.install(OLD)
     assert "nanny-agent register && systemctl enable --now nanny-agent" in said
     assert node.machine.must("nanny-agent", "--version").strip() == f"nanny-agent {OLD}"
@@ -128,14 +146,15 @@ def test_package_installs_offline_without_changing_system_python(node: Node) -> 
     assert told.split()[0] == "/opt/nanny-agent"
 
 
-def test_unregistered_agent_stays_inactive_without_failing(node: Node) -> None:
+def unregistered_agent_stays_inactive_without_failing(node: Node) -> None:
     assert node.state("nanny-agent-helper.socket") == "active"
-    assert (node.state("nanny-agent.service"), node.state("nanny-agent.service", "NRestarts")) == ("inactive", "0")
+    assert node.state("nanny-agent.service") == "inactive"
+    assert node.state("nanny-agent.service", "NRestarts") == "0"
     assert node.machine.must("systemctl", "is-system-running").strip() == "running"
     assert node.machine.run(["systemctl", "is-enabled", "nanny-agent.service"]).stdout == b"disabled\n"
 
 
-def test_packaged_agent_registers_with_a_token_and_reports(node: Node) -> None:
+def packaged_agent_registers_with_a_token_and_reports(node: Node) -> None:
     answer = node.admin.post("/api/enrollment-tokens", json={"name": node.machine.hostname})
     assert answer.status_code == 201, answer.text
     node.write("/etc/nanny-ops/ca.pem", node.proxy.ca_pem)
@@ -157,10 +176,11 @@ def test_packaged_agent_registers_with_a_token_and_reports(node: Node) -> None:
     assert node.seen()["health_status"] == "healthy"
 
 
-def test_agent_starts_again_after_a_reboot(node: Node) -> None:
+def agent_starts_again_after_a_reboot(node: Node) -> None:
     identity = node.identity()
     node.machine.reboot()
-    assert (node.state("nanny-agent.service"), node.state("nanny-agent-helper.socket")) == ("active", "active")
+    assert node.state("nanny-agent.service") == "active"
+    assert node.state("nanny-agent-helper.socket") == "active"
     assert node.identity() == identity
     assert node.machine.must("systemctl", "is-system-running").strip() == "running"
 
@@ -201,10 +221,11 @@ def await_end(node: Node, job: str) -> None:
         log=node.journal,
     )
     ended = node.operation(job)
-    assert (ended["status"], ended["outcome"]) == ("completed", "nothing_to_do"), ended
+    assert ended["status"] == "completed", ended
+    assert ended["outcome"] == "nothing_to_do", ended
 
 
-def test_an_upgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
+def an_upgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
     identity, daemon = node.identity(), node.state("nanny-agent.service", "MainPID")
     job = begin_job(node)
     node.install(NEW)
@@ -219,7 +240,7 @@ def test_an_upgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
     assert changed == ["??5??????", "c", "/etc/nanny-ops/agent.toml"]
 
 
-def test_downgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
+def downgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
     identity, job = node.identity(), begin_job(node)
     node.install(OLD, "--allow-downgrades")
     until(lambda: node.seen()["version"] == OLD, "the old version is seen", log=node.journal)
@@ -227,8 +248,7 @@ def test_downgrade_keeps_the_identity_and_a_running_job(node: Node) -> None:
     assert node.identity() == identity
 
 
-@pytest.mark.one_debian
-def test_an_upgrade_that_lost_its_power_is_finished_afterwards(node: Node) -> None:
+def an_upgrade_that_lost_its_power_is_finished_afterwards(node: Node) -> None:
     identity = node.identity()
     node.machine.put(node.packages[NEW], "/root/agent.deb")
     node.machine.must("dpkg", "--unpack", "/root/agent.deb")
@@ -236,14 +256,14 @@ def test_an_upgrade_that_lost_its_power_is_finished_afterwards(node: Node) -> No
     node.machine.cut_power()
     node.machine.boot()
     until(lambda: node.seen()["version"] == NEW, "what was unpacked works already", log=node.journal)
-    node.machine.must("dpkg", "--configure", "--pending", timeout=120)
+    node.machine.must("dpkg", "--configure", "--pending", timeout=TIME_LIMIT)
     assert node.machine.must("dpkg", "--audit") == ""
-    assert (node.state("nanny-agent.service"), node.identity()) == ("active", identity)
+    assert node.state("nanny-agent.service") == "active"
+    assert node.identity() == identity
     node.install(OLD, "--allow-downgrades")
 
 
-@pytest.mark.one_debian
-def test_a_job_of_the_agent_can_upgrade_the_agent(node: Node) -> None:
+def a_job_of_the_agent_can_upgrade_the_agent(node: Node) -> None:
     node.machine.put(node.packages[NEW], "/root/agent.deb")
     await_end(node, order(node, UPGRADE))
     assert node.machine.must("nanny-agent", "--version").strip() == f"nanny-agent {NEW}"
@@ -251,17 +271,17 @@ def test_a_job_of_the_agent_can_upgrade_the_agent(node: Node) -> None:
     assert node.machine.must("dpkg", "--audit") == ""
 
 
-def test_python_upgrade_recompiles_and_restarts_the_agent(node: Node) -> None:
+def python_upgrade_recompiles_and_restarts_the_agent(node: Node) -> None:
     daemon = node.state("nanny-agent.service", "MainPID")
     node.machine.must("find", "/opt/nanny-agent/lib", "-name", "__pycache__", "-prune", "-exec", "rm", "-r", "{}", "+")
     node.machine.must("dpkg-trigger", "--by-package=python3-minimal", "/usr/bin/python3")
-    node.machine.must("dpkg", "--triggers-only", "nanny-agent", timeout=120)
+    node.machine.must("dpkg", "--triggers-only", "nanny-agent", timeout=TIME_LIMIT)
     assert node.state("nanny-agent.service", "MainPID") != daemon
     compiled = node.machine.must("find", "/opt/nanny-agent/lib/python3/site-packages/nanny_ops/agent", "-name", "*.pyc")
     assert "app.cpython-3" in compiled
 
 
-def test_remove_keeps_the_identity_and_job_for_a_reinstall(node: Node) -> None:
+def remove_keeps_the_identity_and_job_for_a_reinstall(node: Node) -> None:
     identity, job = node.identity(), begin_job(node)
     node.machine.must("apt-get", "remove", "--yes", "nanny-agent")
     assert node.machine.run(["systemctl", "is-active", "nanny-agent", "nanny-agent-helper.socket"]).exit_code != 0
@@ -279,7 +299,7 @@ def test_remove_keeps_the_identity_and_job_for_a_reinstall(node: Node) -> None:
     assert node.identity() == identity
 
 
-def test_nothing_is_left_when_it_is_purged(node: Node) -> None:
+def nothing_is_left_when_it_is_purged(node: Node) -> None:
     node.machine.must("apt-get", "purge", "--yes", "nanny-agent")
     assert node.machine.run(["getent", "passwd", "nannyagent"]).exit_code != 0
     assert node.machine.run(["find", "/run/nanny-agent-helper.socket"]).exit_code != 0

@@ -58,14 +58,14 @@ class Site:
         return of_system(self.machine.rootfs, without=(*SSH_PATHS, *OF_SYSTEMD))
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def files(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
     folder = tmp_path_factory.mktemp("agents")
     made = {OLD: build(OLD, EPOCH, folder, architecture())}
     return made | {"wheelhouse": build_wheelhouse(NEW, EPOCH, folder, MACHINES[architecture()])}
 
 
-@pytest.fixture(scope="module", params=SUITES[:1])
+@pytest.fixture(params=SUITES[:1])
 def site(
     request: pytest.FixtureRequest,
     tmp_path_factory: pytest.TempPathFactory,
@@ -101,7 +101,20 @@ def passed(play: Play) -> Play:
     return play
 
 
-def test_check_mode_reports_changes_without_making_them(site: Site) -> None:
+@pytest.mark.timeout(3600)  # Ansible runs twenty times
+def test_the_role_installs_keeps_and_purges_an_agent(site: Site, tmp_path: Path) -> None:
+    """Each step begins with what the one before has left."""
+    check_mode_reports_changes_without_making_them(site)
+    no_secret_is_left_on_the_controller_or_in_the_agent_identity(site)
+    a_play_without_own_scripts_keeps_a_machine_strict(site)
+    check_mode_reports_a_stopped_or_removed_agent(site)
+    rollout_reverts_an_agent_version_that_never_reports(site, tmp_path)
+    agent_role_rejects_invalid_variables_up_front(site, {"agent_package": ""}, "Give agent_url, and one of")
+    agent_role_rejects_invalid_variables_up_front(site, {"agent_state": "gone"}, "value of agent_state must be one of")
+    role_installs_from_a_wheelhouse_with_device_enrollment(site)
+
+
+def check_mode_reports_changes_without_making_them(site: Site) -> None:
     passed(site.controller.play([{"hosts": "all", "tasks": [{"ansible.builtin.ping": {}}]}], {}))
     site.before.update(site.read())
     told = passed(site.role("--check", "--diff"))
@@ -110,7 +123,7 @@ def test_check_mode_reports_changes_without_making_them(site: Site) -> None:
     assert site.agents() == []
 
 
-def test_no_secret_is_left_on_the_controller_or_in_the_agent_identity(site: Site) -> None:
+def no_secret_is_left_on_the_controller_or_in_the_agent_identity(site: Site) -> None:
     passed(site.role())
     token = site.controller.environ["NANNY_OPS_TOKEN"]
     identity = site.machine.must("cat", "/var/lib/nannyagent/token.json")
@@ -123,7 +136,7 @@ def test_no_secret_is_left_on_the_controller_or_in_the_agent_identity(site: Site
     assert token not in identity
 
 
-def test_a_play_without_own_scripts_keeps_a_machine_strict(site: Site) -> None:
+def a_play_without_own_scripts_keeps_a_machine_strict(site: Site) -> None:
     site.machine.must("nanny-agent", "withdraw", "own-scripts", "--yes")
     passed(site.role())
     assert "The policy is strict" in site.machine.must("nanny-agent", "policy")
@@ -134,7 +147,7 @@ def test_a_play_without_own_scripts_keeps_a_machine_strict(site: Site) -> None:
     assert 'own_scripts = ["guests"]' in site.machine.must("cat", "/etc/nanny-ops/policy.toml")
 
 
-def test_check_mode_reports_a_stopped_or_removed_agent(site: Site) -> None:
+def check_mode_reports_a_stopped_or_removed_agent(site: Site) -> None:
     site.machine.must("systemctl", "stop", "nanny-agent")
     assert passed(site.role("--check")).changed(site.machine.hostname) == ["Start the agent"]
     passed(site.role(agent_state="absent"))
@@ -142,7 +155,7 @@ def test_check_mode_reports_a_stopped_or_removed_agent(site: Site) -> None:
     passed(site.role())
 
 
-def test_rollout_reverts_an_agent_version_that_never_reports(site: Site, tmp_path: Path) -> None:
+def rollout_reverts_an_agent_version_that_never_reports(site: Site, tmp_path: Path) -> None:
     mute = Deb("nanny-agent", "9.0.2", {"opt/nanny-agent/bin/nanny-agent": "#!/bin/sh\nexit 1\n"})
     given = {
         "rollout_package": str(build_deb(mute, tmp_path)),
@@ -156,20 +169,13 @@ def test_rollout_reverts_an_agent_version_that_never_reports(site: Site, tmp_pat
     assert passed(site.role()).changed(site.machine.hostname) == []
 
 
-@pytest.mark.parametrize(
-    ("wrong", "said"),
-    [
-        ({"agent_package": ""}, "Give agent_url, and one of"),
-        ({"agent_state": "gone"}, "value of agent_state must be one of"),
-    ],
-)
-def test_agent_role_rejects_invalid_variables_up_front(site: Site, wrong: dict[str, str], said: str) -> None:
+def agent_role_rejects_invalid_variables_up_front(site: Site, wrong: dict[str, str], said: str) -> None:
     refused = site.role(**wrong)
     assert refused.exit_code != 0
     assert any(said in one for one in refused.failures()), refused.failures()
 
 
-def test_role_installs_from_a_wheelhouse_with_device_enrollment(site: Site) -> None:
+def role_installs_from_a_wheelhouse_with_device_enrollment(site: Site) -> None:
     passed(site.role(agent_state="purged"))
     given = {
         "agent_package": "",

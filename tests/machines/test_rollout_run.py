@@ -82,7 +82,8 @@ class Site:
         check = ended(self.boss, order(self.boss, playbook, check=True, **asked))
         assert check["outcome"] == "ok", self.failures(check)
         run = ended(self.boss, order(self.boss, playbook, **asked))
-        assert (run["outcome"], run["checked_by"]) == ("ok", check["id"]), self.failures(run)
+        assert run["outcome"] == "ok", self.failures(run)
+        assert run["checked_by"] == check["id"], self.failures(run)
         return run
 
     def failures(self, run: dict[str, Any]) -> str:
@@ -91,7 +92,7 @@ class Site:
         return f"{run['reason']}\n{said[-4000:]}"
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     need_machines()
     home = tmp_path_factory.mktemp("rollout")
@@ -121,7 +122,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         with sign_in(server, "admin") as boss:
             machine.must("mkdir", "-p", "-m", "700", "/root/.ssh")
             machine.put(key.with_suffix(".pub"), "/root/.ssh/authorized_keys")
-            added = boss.post("/api/releases", content=archive.read_bytes(), timeout=60)
+            added = boss.post("/api/releases", content=archive.read_bytes(), timeout=TIME_LIMIT)
             assert added.status_code == 201, added.text
             yield Site(server, machine, boss, added.json()["id"], package.name, proxy, disk)
         server.stop()
@@ -157,7 +158,22 @@ def agents(site: Site) -> list[dict[str, Any]]:
     return [one for one in found if one["status"] == "active"]
 
 
-def test_rollout_playbook_installs_an_agent_on_a_new_node_after_a_check(site: Site, tmp_path: Path) -> None:
+@pytest.mark.timeout(3600)  # Ansible runs twenty times
+def test_playbooks_install_and_manage_an_agent_and_leave_no_token(
+    site: Site, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    """Each step begins with what the one before has left."""
+    rollout_playbook_installs_an_agent_on_a_new_node_after_a_check(site, tmp_path_factory.mktemp("install"))
+    run_token_is_revoked_when_the_run_ends(site)
+    a_second_run_changes_nothing(site)
+    uninstall_removes_the_agent_and_a_release_reinstalls_it(site)
+    static_token_is_rotated_and_restored_if_the_new_one_fails(site, tmp_path_factory.mktemp("rotate"))
+    order_module_reboots_the_node_and_verifies_a_new_boot_id(site, tmp_path_factory.mktemp("reboot"))
+    reboot_for_an_offline_agent_can_be_cancelled_or_expires(site, tmp_path_factory.mktemp("offline"))
+    no_token_is_left_in_any_block_of_the_control_plane_disk(site)
+
+
+def rollout_playbook_installs_an_agent_on_a_new_node_after_a_check(site: Site, tmp_path: Path) -> None:
     refused = typed(site, tmp_path)
     assert refused.returncode != 0
     assert "order it with 'check' first" in refused.stderr
@@ -168,7 +184,8 @@ def test_rollout_playbook_installs_an_agent_on_a_new_node_after_a_check(site: Si
     (tmp_path / "told").write_text(run.stderr + run.stdout)
     assert run.returncode == 0, run.stderr + run.stdout
     (agent,) = agents(site)
-    assert (agent["hostname"], agent["health_status"]) == (NODE, "healthy")
+    assert agent["hostname"] == NODE
+    assert agent["health_status"] == "healthy"
     assert site.machine.must("nanny-agent", "--version").strip() == f"nanny-agent {OLD}"
     lines = run.stderr.splitlines()
     registered = lines.index("  TASK Register the machine with that token")
@@ -176,7 +193,7 @@ def test_rollout_playbook_installs_an_agent_on_a_new_node_after_a_check(site: Si
     assert lines[registered + 1].endswith("hidden: no_log")
 
 
-def test_run_token_is_revoked_when_the_run_ends(site: Site) -> None:
+def run_token_is_revoked_when_the_run_ends(site: Site) -> None:
     tokens = site.boss.get("/api/tokens").json()["items"]
     runs = {run["id"] for run in site.boss.get("/api/playbook-runs").json()["items"]}
     of_runs = [one for one in tokens if one["name"].startswith("playbook ")]
@@ -184,12 +201,12 @@ def test_run_token_is_revoked_when_the_run_ends(site: Site) -> None:
     assert {one["condition"] for one in of_runs} == {"revoked"}
 
 
-def test_a_second_run_changes_nothing(site: Site) -> None:
+def a_second_run_changes_nothing(site: Site) -> None:
     run = site.run("rollout_agents", **site.asked(rollout_package=site.package))
     assert run["hosts"][NODE]["changed"] == 0, json.dumps(site.events(run))
 
 
-def test_uninstall_removes_the_agent_and_a_release_reinstalls_it(site: Site) -> None:
+def uninstall_removes_the_agent_and_a_release_reinstalls_it(site: Site) -> None:
     removed = site.run("uninstall", vars={"uninstall_hosts": "agents"}, host_keys=site.asked()["host_keys"])
     assert removed["hosts"][NODE]["changed"] > 0
     assert agents(site) == []
@@ -198,7 +215,7 @@ def test_uninstall_removes_the_agent_and_a_release_reinstalls_it(site: Site) -> 
     assert [one["hostname"] for one in agents(site)] == [NODE]
 
 
-def test_static_token_is_rotated_and_restored_if_the_new_one_fails(site: Site, tmp_path: Path) -> None:
+def static_token_is_rotated_and_restored_if_the_new_one_fails(site: Site, tmp_path: Path) -> None:
     (agent,) = agents(site)
     first = site.boss.post("/api/tokens", json={"name": "first", "kind": "agent", "agent_id": agent["agent_id"]}).json()
     (tmp_path / "token").write_text(first["token"] + "\n")
@@ -238,14 +255,15 @@ def usable(site: Site, agent: dict[str, Any]) -> list[dict[str, Any]]:
     return [one for one in found if one["agent_id"] == agent["agent_id"] and one["condition"] == "usable"]
 
 
-def test_order_module_reboots_the_node_and_verifies_a_new_boot_id(site: Site, tmp_path: Path) -> None:
+def order_module_reboots_the_node_and_verifies_a_new_boot_id(site: Site, tmp_path: Path) -> None:
     token = site.boss.headers["Authorization"].removeprefix("Bearer ")
     ansible, (agent,) = Ansible(site.server.url, token, tmp_path), agents(site)
     mine = {"kind": "reboot", "agent_id": agent["agent_id"], "reason": "a new kernel"}
     boot, pid = site.machine.must("cat", BOOT_ID), site.machine.pid()
 
     told = ansible.play([module("shown", **mine)], "--check")
-    assert (told.code, told.changes()) == (0, ["shown"]), told.said
+    assert told.code == 0, told.said
+    assert told.changes() == ["shown"], told.said
     assert site.boss.get("/api/reboots").json()["items"] == []
 
     told = ansible.play([module("ordered", **mine, wait_timeout=1)])
@@ -254,10 +272,12 @@ def test_order_module_reboots_the_node_and_verifies_a_new_boot_id(site: Site, tm
     site.machine.await_boot(after=pid)
     order_id = told["ordered"].result["operation"]["id"]
     first = done(site.boss, order_id)
-    assert (first["status"], first["outcome"]) == ("completed", "ok"), first
+    assert first["status"] == "completed", first
+    assert first["outcome"] == "ok", first
     again = {**mine, "idempotency_key": "the second"}
     told = ansible.play([module("waited", **again, timeout_seconds=300), module("the same", **again)])
-    assert (told.code, told.changes()) == (0, ["waited"]), told.said
+    assert told.code == 0, told.said
+    assert told.changes() == ["waited"], told.said
     assert told["waited"].result["operation"]["outcome"] == "ok"
     assert site.machine.must("cat", BOOT_ID) != boot
     ids = {one["id"] for one in site.boss.get("/api/reboots").json()["items"]}
@@ -274,24 +294,26 @@ def done(client: httpx.Client, reboot_id: str) -> dict[str, Any]:
     return ended_with
 
 
-def test_reboot_for_an_offline_agent_can_be_cancelled_or_expires(site: Site, tmp_path: Path) -> None:
+def reboot_for_an_offline_agent_can_be_cancelled_or_expires(site: Site, tmp_path: Path) -> None:
     token = site.boss.headers["Authorization"].removeprefix("Bearer ")
     ansible, (agent,) = Ansible(site.server.url, token, tmp_path), agents(site)
     site.machine.must("systemctl", "stop", "nanny-agent")
     boot = site.machine.must("cat", BOOT_ID)
     mine = {"kind": "reboot", "agent_id": agent["agent_id"]}
     told = ansible.play([{**module("placed", **mine, wait=False), "register": "it"}, module("back", **BACK)])
-    assert (told.code, told.changes()) == (0, ["placed", "back"]), told.said
+    assert told.code == 0, told.said
+    assert told.changes() == ["placed", "back"], told.said
     assert told["back"].result["operation"]["status"] == "cancelled"
     soon = stamp(now() + timedelta(seconds=45))  # Ansible must start before it, also on a busy machine
     told = ansible.play([module("late", **mine, expires_at=soon)])
     assert told["late"].how == "failed"
-    assert (told["late"].changed, told["late"].result["operation"]["status"]) == (False, "expired"), told.said
+    assert told["late"].changed is False, told.said
+    assert told["late"].result["operation"]["status"] == "expired", told.said
     site.machine.must("systemctl", "start", "nanny-agent")
     assert site.machine.must("cat", BOOT_ID) == boot
 
 
-def test_no_token_is_left_in_any_block_of_the_control_plane_disk(site: Site) -> None:
+def no_token_is_left_in_any_block_of_the_control_plane_disk(site: Site) -> None:
     secrets = {found.group() for found in TOKEN.finditer(bytes(site.proxy.heard or b""))}
     kinds = {kind: sum(one.startswith(kind) for one in secrets) for kind in (b"nop_", b"nsk_", b"eyJ")}
     assert min(kinds.values()) >= 2, f"what was handed out was not heard: {kinds}"

@@ -16,6 +16,7 @@ from release.wheelhouse import PACKAGING
 from tests.machines.conftest import need_machines
 from tests.support.built import built_wheelhouse
 from tests.support.machines.file_tree import differences, snapshot
+from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.machine
 VERSION = "9.0.0"
@@ -31,7 +32,7 @@ def wheelhouse(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return place / "wheelhouse"
 
 
-@pytest.fixture(scope="module", params=("bookworm", "trixie"))
+@pytest.fixture(params=("bookworm", "trixie"))
 def machine(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, wheelhouse: Path
 ) -> Iterator[SystemdMachine]:
@@ -51,10 +52,17 @@ def _without_pip(machine: SystemdMachine) -> list[str]:
     ]
 
 
-def test_wheelhouse_installs_the_service_without_changing_system_python(machine: SystemdMachine) -> None:
+def test_the_wheelhouse_is_installed_twice_and_removed(machine: SystemdMachine, tmp_path: Path) -> None:
+    """Each step begins with what the one before has left."""
+    wheelhouse_installs_the_service_without_changing_system_python(machine)
+    reinstall_keeps_the_edited_settings(machine)
+    deb_and_wheelhouse_refuse_to_overwrite_each_other(machine, tmp_path)
+
+
+def wheelhouse_installs_the_service_without_changing_system_python(machine: SystemdMachine) -> None:
     assert machine.run(["python3", "-c", "import ensurepip"]).exit_code != 0
     before = snapshot(machine.rootfs)
-    said = machine.must(*INSTALL, timeout=120)
+    said = machine.must(*INSTALL, timeout=TIME_LIMIT)
     assert "nanny-agent register && systemctl enable --now nanny-agent" in said
     assert machine.must("/usr/local/bin/nanny-agent", "--version").strip() == f"nanny-agent {VERSION}"
     changed = [line.split(": ")[1] for line in differences(before, snapshot(machine.rootfs))]
@@ -72,14 +80,14 @@ def test_wheelhouse_installs_the_service_without_changing_system_python(machine:
     assert machine.must("stat", "--format=%U %a", "/var/lib/nannyagent").strip() == "nannyagent 700"
 
 
-def test_reinstall_keeps_the_edited_settings(machine: SystemdMachine) -> None:
+def reinstall_keeps_the_edited_settings(machine: SystemdMachine) -> None:
     settings = "/etc/nanny-ops/agent.toml"
     assert machine.run(["tee", settings], stdin=b'url = "https://ops.example.com"\n').exit_code == 0
-    machine.must(*INSTALL, timeout=120)
+    machine.must(*INSTALL, timeout=TIME_LIMIT)
     assert machine.must("cat", settings) == 'url = "https://ops.example.com"\n'
 
 
-def test_deb_and_wheelhouse_refuse_to_overwrite_each_other(machine: SystemdMachine, tmp_path: Path) -> None:
+def deb_and_wheelhouse_refuse_to_overwrite_each_other(machine: SystemdMachine, tmp_path: Path) -> None:
     scripts = {"preinst": (PACKAGING / "debian/preinst").read_text()}
     package = Deb("nanny-agent", "1.0", {"opt/nanny-agent/bin/nanny-agent": "#!/bin/sh\n"}, scripts=scripts)
     machine.put(build_deb(package, tmp_path), "/root/agent.deb")

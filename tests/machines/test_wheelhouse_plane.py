@@ -16,6 +16,7 @@ from release.wheel import MACHINES, architecture
 from release.wheelhouse import build
 from tests.machines.conftest import need_machines
 from tests.support.built import EPOCH
+from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import SUITES
 from tests.support.waiting import until
 
@@ -60,7 +61,7 @@ class Plane:
     def ask(self, *words: str) -> tuple[int, str, str]:
         """Type ``nanny-ops`` there; return exit code, output and errors."""
         env = {"NANNY_URL": URL, "NANNY_TOKEN": self.token, "PATH": "/usr/local/bin:/usr/sbin:/usr/bin"}
-        done = self.machine.run(["nanny-ops", *words], timeout=180, env=env)
+        done = self.machine.run(["nanny-ops", *words], timeout=TIME_LIMIT, env=env)
         return done.exit_code, done.stdout.decode(), done.stderr.decode()
 
     def play(self, playbook: str, *words: str) -> dict[str, Any]:
@@ -80,8 +81,8 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Plane]:
     unpack(built, place / "wheelhouse")
     with SystemdMachine(machine_image(cache_dir(dict(os.environ)), SUITES[0]), place / "machine") as machine:
         machine.put(place / "wheelhouse", "/root/wheelhouse")
-        machine.must("/root/wheelhouse/install.sh", "--service", timeout=300)
-        prepared = machine.run(["sh", "-c", PREPARE], stdin=DROP_IN.encode(), timeout=120)
+        machine.must("/root/wheelhouse/install.sh", "--service", timeout=TIME_LIMIT)
+        prepared = machine.run(["sh", "-c", PREPARE], stdin=DROP_IN.encode(), timeout=TIME_LIMIT)
         assert prepared.exit_code == 0, prepared.stderr
         await_answer(machine)
         yield Plane(machine)
@@ -104,17 +105,31 @@ def test_playbooks_run_under_the_systemd_unit(plane: Plane) -> None:
     assert plane.play("facts")["outcome"] == "ok"
     words = (f"rollout_package={PACKAGE}", f"agent_url={URL}")
     ended = plane.play("rollout_agents", *(word for pair in words for word in ("--var", pair)), "--check")
-    assert (ended["outcome"], ended["hosts"]["self"]["failures"]) == ("ok", 0)
+    assert ended["outcome"] == "ok"
+    assert ended["hosts"]["self"]["failures"] == 0
     assert ended["hosts"]["self"]["changed"] >= 3, "the role of the collection was played"
 
 
-def test_ssh_key_hidden_by_the_unit_sandbox_gives_a_clear_error(plane: Plane) -> None:
+@pytest.fixture
+def hidden_key(plane: Plane) -> Iterator[None]:
+    """Name a key below /root, which the unit cannot see; afterwards the control plane has its own again."""
     hidden = b"[Service]\nEnvironment=NANNY_PLAYBOOK_SSH_KEY_FILE=/root/.ssh/key\n"
     drop_in = "/etc/systemd/system/nanny-ops.service.d/wrong.conf"
     assert plane.machine.run(["tee", drop_in], stdin=hidden).exit_code == 0
-    plane.machine.must("systemctl", "daemon-reload")
-    plane.machine.must("systemctl", "restart", "nanny-ops.service")
-    await_answer(plane.machine)
+    restart(plane.machine)
+    yield
+    plane.machine.must("rm", drop_in)
+    restart(plane.machine)
+
+
+def restart(machine: SystemdMachine) -> None:
+    machine.must("systemctl", "daemon-reload")
+    machine.must("systemctl", "restart", "nanny-ops.service")
+    await_answer(machine)
+
+
+@pytest.mark.usefixtures("hidden_key")
+def test_ssh_key_hidden_by_the_unit_sandbox_gives_a_clear_error(plane: Plane) -> None:
     code, _, said = plane.ask("playbook", "run", "facts")
     assert code != 0
     assert "Check the setting playbook_ssh_key_file" in said

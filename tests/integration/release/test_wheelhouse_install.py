@@ -120,18 +120,22 @@ def test_the_manual_is_installed_with_the_code(installed: Path, tmp_path: Path) 
     assert asked.stdout.count(str(home)) == 2, asked.stderr
 
 
-def test_collection_is_read_only_and_verify_lists_modified_files(unpacked: Path, installed: Path) -> None:
-    collection = installed / "versions" / VERSION / PLACE
+def test_collection_is_read_only_and_verify_lists_modified_files(
+    unpacked: Path, installed: Path, tmp_path: Path
+) -> None:
+    prefix = shutil.copytree(installed, tmp_path / "prefix", symlinks=True)  # other tests need the collection whole
+    collection = prefix / "versions" / VERSION / PLACE
     modes = [path.stat().st_mode for path in (collection, *collection.rglob("*"))]
     assert all(mode & 0o044 == 0o044 and not mode & (stat.S_IWGRP | stat.S_IWOTH) for mode in modes)
-    assert install(unpacked, installed, "--verify").stdout == ""
+    assert install(unpacked, prefix, "--verify").stdout == ""
     changed, gone, extra = (collection / name for name in ("README.md", "MANIFEST.json", "plugins/modules/extra.py"))
     with changed.open("a") as file:
         file.write("more")
     gone.unlink()
     extra.touch()
-    done = install(unpacked, installed, "--verify")
-    assert (done.returncode, done.stdout.splitlines()) == (1, sorted(map(str, (changed, gone, extra))))
+    done = install(unpacked, prefix, "--verify")
+    assert done.returncode == 1
+    assert done.stdout.splitlines() == sorted(map(str, (changed, gone, extra)))
 
 
 def test_remove_deletes_the_install_prefix_including_leftovers(unpacked: Path, installed: Path, tmp_path: Path) -> None:
