@@ -7,7 +7,6 @@ nodes, a clone, and a fixed address. No machine has a route out of the testbed's
 import json
 import os
 import re
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
@@ -23,19 +22,19 @@ from nanny_ops.lab.guests.demo_guest import prepared_image
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
-from release import bundle
-from release.source import version_of
 from tests.fakes.receiver import Mailbox
 from tests.machines import new_cluster
 from tests.machines.admin_terminal import Answer, Terminal
 from tests.machines.conftest import need_machines
 from tests.machines.documented_commands import Command, pattern, read, split
-from tests.support.built import EPOCH
+from tests.support.built import built_release
 from tests.support.machines.system_container import POOL, TEMPLATE
 from tests.support.molecule.testbed import Testbed
 from tests.support.molecule.testbed_plan import MachinePlan, TestbedPlan
+from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import SUITES
 from tests.support.tree import ROOT
+from tests.support.waiting import until
 
 # The packages are built on the way, and the first test may have to make the images.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(2400)]
@@ -48,8 +47,8 @@ CLUSTERS = {"bookworm": ("8.4", 1), "trixie": ("9.2", 3)}
 CLONE, FILES = "/srv/clone", "/srv/dist"
 TOKEN, FORMER_TOKEN = "/etc/credstore/nanny-agent.pve-token", "/etc/nanny-ops/pve-token"
 JOB_TOKEN = "/etc/nanny-ops/pve-job-token"
-#: Seconds for an agent's report and for a whole night, on a busy machine.
-REPORT, NIGHT = 120, 900
+#: Seconds for a whole night, on a busy machine.
+NIGHT = 900
 
 
 @dataclass
@@ -69,17 +68,17 @@ class Site:
     def inside(self, *argv: str, vmid: int | str = CONTAINER) -> str:
         """Return what a program prints in a container, on whichever node that is."""
         node = self.testbed.machines[self.testbed.proxmox.cluster.guests[int(vmid)].node]
-        return node.must("pct", "exec", str(vmid), "--", *argv, timeout=300)
+        return node.must("pct", "exec", str(vmid), "--", *argv, timeout=TIME_LIMIT)
 
     def ask(self, *words: str) -> Any:
         return json.loads(self.inside("nanny-ops", *words, "--json"))
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def dist(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """What ``./run release`` writes."""
     need_machines()
-    return bundle.build(version_of(), EPOCH, tmp_path_factory.mktemp("dist"), compression=0).parent
+    return built_release(tmp_path_factory)
 
 
 def log_in(testbed: Testbed, name: str, *answers: Answer) -> Terminal:
@@ -98,7 +97,7 @@ def unpack(terminal: Terminal) -> None:
         terminal.type(text)
 
 
-@pytest.fixture(scope="module", params=SUITES)
+@pytest.fixture(params=SUITES)
 def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, dist: Path) -> Iterator[Site]:
     suite, (release, nodes), cache = request.param, CLUSTERS[request.param], cache_dir(dict(os.environ))
     from_clone, template = nodes > 1, prepared_image(cache, base=machine_image(cache, suite))
@@ -135,7 +134,20 @@ def assert_shown(command: Command, printed: str) -> None:
     assert not missing, f"{command.text}: not printed: {missing}\n{printed}"
 
 
-def test_the_guide_has_the_three_commands_of_the_readme_and_what_they_print(site: Site) -> None:
+def test_the_three_commands_lead_to_a_night_and_the_printed_line_joins_a_node(site: Site) -> None:
+    """Each step begins with what the one before has left."""
+    the_guide_has_the_three_commands_of_the_readme_and_what_they_print(site)
+    the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on_the_node(site)
+    daemon_token_has_only_audit_privileges_and_lacks_none(site)
+    the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site)
+    scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site)
+    the_same_command_upgrades_after_a_backup(site)
+    schedule_warns_of_a_missing_or_underprivileged_job_token(site)
+    status_says_why_proxmox_is_not_read(site)
+    the_printed_line_joins_a_node_that_has_left(site)
+
+
+def the_guide_has_the_three_commands_of_the_readme_and_what_they_print(site: Site) -> None:
     commands = read(IN_CONTAINER)
     assert [command.text for command in commands[:3]] == [text.partition("  #")[0].rstrip() for text in README]
     for command, printed in zip(commands, site.printed, strict=False):
@@ -144,7 +156,7 @@ def test_the_guide_has_the_three_commands_of_the_readme_and_what_they_print(site
         assert_shown(command, site.terminal.type(command.text))
 
 
-def test_the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on_the_node(site: Site) -> None:
+def the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on_the_node(site: Site) -> None:
     assert len(re.findall(r"(?m)(?:\]|first admin): ", site.printed[0])) == 3, "questions"
     settings = site.node.must("pct", "config", CONTAINER).splitlines()
     assert {"unprivileged: 1", "onboot: 1", "features: nesting=1", "tags: nanny-ops"} <= set(settings)
@@ -158,18 +170,19 @@ def test_the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on
     assert "nanny-ops-install" not in site.inside("ls", "/var/tmp")
     assert site.testbed.proxmox.cluster.storages["local"].volumes_on(NODE) == [], "the template is removed"
     assert len(site.ask("agent", "list")) == len(site.testbed.machines)
-    assert all("The policy is strict" in node.must("nanny-agent", "policy") for node in site.testbed.machines.values())
+    for node in site.testbed.machines.values():
+        assert "The policy is strict" in node.must("nanny-agent", "policy")
     assert re.search(r"(?m)^curl .* --strict --cluster", site.printed[0])
 
 
-def test_daemon_token_has_only_audit_privileges_and_lacks_none(site: Site) -> None:
+def daemon_token_has_only_audit_privileges_and_lacks_none(site: Site) -> None:
     held = site.testbed.proxmox.access.privileges(f"nanny-ops-read@pve!node-{NODE}", f"/vms/{GOOD}")
     assert [name for name in held if not name.endswith(".Audit")] == []
     assert "VM.Snapshot" in site.printed[0].partition("Create it?")[0]
     assert [agent["problems"] for agent in site.ask("agent", "list")] == [[]] * len(site.testbed.machines)
 
 
-def test_the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: Site) -> None:
+def the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: Site) -> None:
     names = ("Console", "Password", "Certificate +SHA-256")
     url, password, digest = (re.findall(rf"{name} +(\S+)", site.printed[0])[-1] for name in names)
     login = [
@@ -184,52 +197,62 @@ def test_the_password_that_is_shown_signs_in_at_the_address_that_is_shown(site: 
         "--password-stdin",
     ]
     argv = ["pct", "exec", CONTAINER, "--", "env", "XDG_CONFIG_HOME=/tmp/other", *login]
-    done = site.node.run(argv, stdin=password.encode(), timeout=REPORT)
+    done = site.node.run(argv, stdin=password.encode(), timeout=TIME_LIMIT)
     assert done.exit_code == 0, done.stderr
 
 
-def test_scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site: Site) -> None:
+def scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site: Site) -> None:
+    """No other night of the tests begins by the real clock, or runs with the units and tokens of an installation."""
     soon = datetime.now(UTC) + timedelta(minutes=1)
     site.inside(
         "nanny-ops", "schedule", "change", "all-guests", f"--time={soon:%H:%M}", "--time-zone=UTC", "--recheck=1m"
     )
-    ends = time.monotonic() + NIGHT
-    while not (reports := [mail for mail in site.mailbox.mails if "/console/reports/" in text_of(mail)]):
-        assert time.monotonic() < ends, (site.ask("order", "list"), [mail["Subject"] for mail in site.mailbox.mails])
-        time.sleep(1)
-    (report,) = reports
+    (report,) = until(
+        lambda: reports_in(site.mailbox),
+        "the mail with the report",
+        seconds=NIGHT,
+        log=lambda: site.inside("nanny-ops", "order", "list"),
+    )
     kept = site.testbed.home / "report.eml"
     kept.write_bytes(report.as_bytes())
     version = ("dpkg-query", "--show", "--showformat=${Version}", "nanny-demo-web")
-    assert (site.inside(*version, vmid=GOOD), site.inside(*version, vmid=BAD)) == ("1.1-1", "1.0-1")
+    assert site.inside(*version, vmid=GOOD) == "1.1-1"
+    assert site.inside(*version, vmid=BAD) == "1.0-1"
     assert site.inside(*version) == "1.1-1", "the control plane's own container is patched too"
-    assert (report["To"], "1 rolled back" in report["Subject"]) == (EMAIL, True)
+    assert report["To"] == EMAIL
+    assert "1 rolled back" in report["Subject"]
     for kind in ("plain", "html"):
         text = text_of(report, kind)
         named = re.findall(r"\b(?:db1|web1)\b", text)
-        assert (named[0], "web1" in named) == ("db1", True), f"what needs a person comes first: {kept}"
+        assert named[0] == "db1", f"what needs a person comes first: {kept}"
+        assert "web1" in named
         assert "nanny-demo-tls" in text
         assert "not checked again" not in " ".join(text.split()), f"the recheck has reached every guest: {kept}"
+
+
+def reports_in(mailbox: Mailbox) -> list[EmailMessage]:
+    return [mail for mail in mailbox.mails if "/console/reports/" in text_of(mail)]
 
 
 def text_of(mail: EmailMessage, kind: str = "plain") -> str:
     return mail.get_body((kind,)).get_content()
 
 
-def test_the_same_command_upgrades_after_a_backup(site: Site) -> None:
+def the_same_command_upgrades_after_a_backup(site: Site) -> None:
     policy = site.node.must("cat", "/etc/nanny-ops/policy.toml")
     site.inside("sh", "-c", "echo 'backup_keep = 9  # mine' >>/etc/nanny-ops/control.toml")
     printed = site.terminal.type(f"{README[0].partition('#')[0]} --no-advisories")
     assert not re.search(r"\]: |Password", printed), "it asks nothing"
     site.inside("test", "-s", re.findall(r"Backed up to (\S+)\.", printed)[0])
     settings = site.inside("cat", "/etc/nanny-ops/control.toml")
-    assert ('advisory_feeds = "off"' in settings, "backup_keep = 9  # mine" in settings) == (True, True)
+    assert 'advisory_feeds = "off"' in settings
+    assert "backup_keep = 9  # mine" in settings
     assert site.node.must("cat", "/etc/nanny-ops/policy.toml") == policy
     assert "all-guests" in [schedule["name"] for schedule in site.ask("schedule", "list")]
     assert len(site.ask("agent", "list")) == len(site.testbed.machines)
 
 
-def test_schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) -> None:
+def schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) -> None:
     """A schedule warns while the helper has no token, or one that may not make snapshots."""
     site.inside("nanny-ops", "schedule", "remove", "all-guests")  # it runs at the time of day of this test
     site.inside("nanny-ops", "window", "add", "once", "--cron=0 2 1 1 *", "--duration=2h", "--time-zone=UTC")
@@ -246,12 +269,15 @@ def test_schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) ->
 
 def await_warning(site: Site, warning: str) -> None:
     change = f"pct exec {CONTAINER} -- nanny-ops schedule change web --reboot always"
-    ends = time.monotonic() + REPORT  # on a busy machine the agent answers later than a request waits
-    while warning not in " ".join((said := site.terminal.type(change)).split()):
-        assert time.monotonic() < ends, said
+    # On a busy machine the agent answers later than a request waits.
+    until(
+        lambda: warning in " ".join(site.terminal.type(change).split()),
+        f"the warning '{warning}'",
+        log=lambda: site.terminal.type(change),
+    )
 
 
-def test_status_says_why_proxmox_is_not_read(site: Site) -> None:
+def status_says_why_proxmox_is_not_read(site: Site) -> None:
     node = site.node
     node.must("mv", TOKEN, "/root/token")
     assert TOKEN in proxmox(node, read=False)["reason"], "it says where to put the token"
@@ -261,18 +287,40 @@ def test_status_says_why_proxmox_is_not_read(site: Site) -> None:
     reason = proxmox(node, read=False)["reason"]
     assert f"{FORMER_TOKEN} cannot be read" in reason
     assert f"move it to {TOKEN}" in reason
+    node.must("sed", "-i", "/^pve_token_file/d", "/etc/nanny-ops/agent.toml")
+    node.must("mv", FORMER_TOKEN, TOKEN)
 
 
 def proxmox(node: SystemdMachine, *, read: bool) -> dict[str, Any]:
     """Restart the agent, which may fail, and return what its status says of Proxmox VE once it is as expected."""
     node.run(["systemctl", "restart", "nanny-agent"])
-    ends = time.monotonic() + 60
-    while True:
+
+    def expected_status() -> dict[str, Any]:
         found: dict[str, Any] = json.loads(node.run(["nanny-agent", "status", "--json"]).stdout)["proxmox"]
-        if found["read"] == read and "not read it yet" not in found["reason"]:
-            return found
-        assert time.monotonic() < ends, found
-        time.sleep(0.5)
+        if found["read"] != read or "not read it yet" in found["reason"]:
+            return {}
+        return found
+
+    return until(expected_status, f"a status of Proxmox VE with read={read}")
+
+
+def the_printed_line_joins_a_node_that_has_left(site: Site) -> None:
+    """The installer brings its own package; the line fetches script and package from the control plane."""
+    site.terminal.type("nanny-agent leave --yes")
+    site.node.must("test", "!", "-e", "/opt/nanny-agent")
+    assert NODE not in agents_of(site)
+
+    line = re.findall(r"(?m)^curl .*", site.printed[0])[-1]
+    site.terminal.type(f"{line} --allow guests")
+    agent = agents_of(site)[NODE]
+    assert agent["problems"] == []
+    assert agent["health_status"] == "healthy"
+    assert "The policy is strict" in site.node.must("nanny-agent", "policy")
+
+
+def agents_of(site: Site) -> dict[str, dict[str, Any]]:
+    """Return the agents that are not revoked, by the names of their nodes."""
+    return {agent["hostname"]: agent for agent in site.ask("agent", "list") if not agent["revoked_at"]}
 
 
 @pytest.mark.parametrize("suite", SUITES[1:])
