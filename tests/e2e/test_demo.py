@@ -13,7 +13,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,6 +24,7 @@ from nanny_ops.lab.guests import lxc
 from tests.e2e.agent_process import processes_naming
 from tests.support import cli_commands
 from tests.support.cli_reading import Printed, call
+from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
 from tests.support.waiting import until
 
@@ -34,8 +34,8 @@ ENVIRON = {key: value for key, value in os.environ.items() if not key.startswith
 DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "48700"]
 GOLDEN = ROOT / "tests/golden/cli"
 WRITES = os.environ.get("NANNY_GOLDEN") == "write"
-#: Seconds after the demo's story by which the agents have reported, and the control plane has renewed its findings.
-LAST_REPORT = 120
+#: Seconds for the demo's story, on a busy machine.
+STORY = 900
 #: The everyday commands, by the name of their golden file.
 KEPT = {
     "status": "status",
@@ -73,7 +73,8 @@ class Demo:
     def output(self, line: str) -> str:
         """Return what a command prints that must succeed."""
         printed = self.call(line)
-        assert (printed.code, printed.flaws()) == (0, []), printed
+        assert printed.code == 0, printed
+        assert printed.flaws() == [], printed
         return printed.stdout
 
 
@@ -86,7 +87,7 @@ def readme_commands() -> list[str]:
     ]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def signed_in_elsewhere(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     """Yield the variables of a user with a login and settings of another control plane; nothing may touch these."""
     folder = tmp_path_factory.mktemp("user")
@@ -112,7 +113,7 @@ def left_empty() -> Iterator[str]:
     until(lambda: not processes_naming(name), "nothing of it runs")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str, str]) -> Iterator[Demo]:
     """The demo that stays up; afterwards it must end well."""
     if missing := lxc.missing():
@@ -124,7 +125,7 @@ def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str
             until(
                 lambda: "exec 102 -- bash" in log.read_text() or process.poll() is not None,
                 "the demo is up",
-                seconds=900,
+                seconds=STORY,
             )
             shown = log.read_text()
             assert process.poll() is None, shown
@@ -132,27 +133,19 @@ def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str
             yield Demo(shown, signed_in_elsewhere | exported)
         finally:
             process.send_signal(signal.SIGTERM)
-            code = process.wait(100)
+            code = process.wait(TIME_LIMIT)
         assert code == 0
 
 
-@pytest.fixture(scope="module")
-def morning(demo: Demo) -> dict[str, Printed]:
-    """What the everyday commands print before anything is changed, once the agents have reported the night."""
-    printed, deadline = {}, time.monotonic() + (0 if WRITES else LAST_REPORT)
-    for name, line in KEPT.items():
-        printed[name] = demo.call(line)
-        while time.monotonic() < deadline and printed[name].kept() != (GOLDEN / f"{name}.txt").read_text():
-            time.sleep(5)
-            printed[name] = demo.call(line)
-    return printed
-
-
-@pytest.fixture(scope="module")
-def readme(demo: Demo, morning: dict[str, Printed]) -> dict[str, str]:
-    """What the commands of the README print."""
-    del morning  # it only has to come first
-    return {line: demo.output(line) for line in readme_commands()}
+def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_commands(demo: Demo) -> None:
+    """Each step begins with what the one before has left; the first four change nothing."""
+    the_story_has_two_screens_with_the_login_first(demo)
+    the_everyday_commands_print_what_is_kept(demo)
+    the_night_has_closed_a_cve_by_restarting_its_service(demo)
+    the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo)
+    each_command_of_the_readme_has_something_to_show(demo)
+    the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo)
+    each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo)
 
 
 def assert_the_story(shown: str) -> None:
@@ -165,51 +158,71 @@ def assert_the_story(shown: str) -> None:
     assert re.search(r"demo-shop +2\.0-1", shown.partition("$ nanny-ops hold list")[2]), shown
 
 
-def test_the_demo_tells_its_story_in_two_screens_with_the_login_first(demo: Demo) -> None:
+def the_story_has_two_screens_with_the_login_first(demo: Demo) -> None:
     assert_the_story(demo.shown)
     assert "web1, db1 and mail1 are real" in demo.shown
     assert "the setting legacy_cart has been removed" in " ".join(demo.shown.split())
 
 
-@pytest.mark.parametrize("name", KEPT)
-def test_an_everyday_command_prints_what_is_kept(morning: dict[str, Printed], name: str) -> None:
-    golden, printed = GOLDEN / f"{name}.txt", morning[name]
-    assert (printed.code, printed.flaws()) == (0, []), printed
-    if WRITES:
-        golden.write_text(printed.kept())
-    assert printed.kept() == golden.read_text()
+def the_everyday_commands_print_what_is_kept(demo: Demo) -> None:
+    for name, line in KEPT.items():
+        golden = GOLDEN / f"{name}.txt"
+        if WRITES:
+            printed = demo.call(line)
+            golden.write_text(printed.kept())
+        else:
+            printed = call_until_it_prints(demo, line, golden.read_text())
+        assert printed.code == 0, printed
+        assert printed.flaws() == [], printed
+        assert printed.kept() == golden.read_text()
 
 
-def test_the_night_has_closed_a_cve_by_restarting_its_service(demo: Demo) -> None:
+def call_until_it_prints(demo: Demo, line: str, expected: str) -> Printed:
+    """Return the last call. The agents report the night, and the control plane renews its findings, a little later."""
+    calls: list[Printed] = []
+
+    def prints_it() -> bool:
+        calls.append(demo.call(line))
+        return calls[-1].kept() == expected
+
+    with contextlib.suppress(AssertionError):  # the caller's comparison shows what differs
+        until(prints_it, pause=5)
+    return calls[-1]
+
+
+def the_night_has_closed_a_cve_by_restarting_its_service(demo: Demo) -> None:
     (order,) = re.findall(r"CVE-2099-0001 +mail1 +demo-server +fixed .* (patch-\w+)", demo.output("cve report"))
     assert re.search(r"(?i)restarted:? +demo-server", demo.output(f"patch show {order}"))
 
 
-def test_the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo: Demo) -> None:
+def the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo: Demo) -> None:
     ask = r"exec 3<>/dev/tcp/127.0.0.1/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; cat <&3"
     argv = shlex.split(demo.shown.splitlines()[-1])
-    assert "200 OK" in subprocess.run(argv, input=ask, capture_output=True, text=True, timeout=60, check=True).stdout
+    assert (
+        "200 OK"
+        in subprocess.run(argv, input=ask, capture_output=True, text=True, timeout=TIME_LIMIT, check=True).stdout
+    )
 
 
-def test_each_command_of_the_readme_has_something_to_show(readme: dict[str, str]) -> None:
+def each_command_of_the_readme_has_something_to_show(demo: Demo) -> None:
+    readme = {line: demo.output(line) for line in readme_commands()}
     assert {"status", "patch", "notification", "schedule"} <= {line.split()[0] for line in readme}
     assert [line for line, shown in readme.items() if not shown or "nothing to update" in shown] == []
     assert "/srv/data" in next(shown for line, shown in readme.items() if line.startswith("investigate"))
 
 
-@pytest.mark.usefixtures("morning")
-def test_the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) -> None:
+def the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) -> None:
     demo.output("image enable")
     assert "the pull failed" in demo.output("patch cache1 --images --yes")
     assert "Debian 13" in demo.output("release-upgrade run mail1 --override dovecot --yes")
     rehearsed = demo.call("patch db1 --rehearse --yes")
-    assert (rehearsed.code, rehearsed.flaws()) == (14, [])
+    assert rehearsed.code == 14, rehearsed
+    assert rehearsed.flaws() == []
     assert "rehearsal" in rehearsed.stdout
     assert "legacy_cart" in rehearsed.stdout
 
 
-@pytest.mark.usefixtures("readme")
-def test_each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo: Demo) -> None:
+def each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo: Demo) -> None:
     demo.output("reboot web1 --yes")
     demo.output("patch 101 --dry-run")  # the newest order has succeeded, and has an output
     add = "user add --email viewer@example.com --role viewer --team default --password-stdin"
@@ -224,6 +237,7 @@ def test_each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(
     assert failed == {}
 
 
+@pytest.mark.repeat
 def test_without_lxc_the_demo_tells_the_same_story_once_on_simulated_guests(
     signed_in_elsewhere: dict[str, str],
 ) -> None:
@@ -233,7 +247,9 @@ def test_without_lxc_the_demo_tells_the_same_story_once_on_simulated_guests(
             if not program.name.startswith("lxc-"):
                 Path(programs, program.name).symlink_to(program)
         environ = signed_in_elsewhere | {"TMPDIR": home, "PATH": programs}
-        done = subprocess.run([*DEMO, "--once"], capture_output=True, text=True, timeout=900, env=environ, check=False)
+        done = subprocess.run(
+            [*DEMO, "--once"], capture_output=True, text=True, timeout=STORY, env=environ, check=False
+        )
     assert done.returncode == 0, done.stdout + done.stderr
     assert_the_story(done.stdout)
     assert "All guests are SIMULATED" in done.stdout
