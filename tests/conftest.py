@@ -34,6 +34,7 @@ from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.support import without_netlink
 from tests.support.memory_disk import in_memory
 from tests.support.operator_client import EMAIL, PASSWORD
+from tests.support.processes import TIME_LIMIT
 from tests.unit.control import batch_site
 from tests.unit.control.sqlite_store import FILE, NOW, with_store
 
@@ -49,8 +50,6 @@ settings.load_profile("unhurried")
 
 #: The variables with which a person steers the tests.
 TEST_VARIABLES = ("NANNY_TEST_", "NANNY_GOLDEN", "NANNY_ROOT")
-#: Seconds the server has to answer after its start.
-POSTGRES_START = 30
 #: Pages of tests are gone before optimizing their scripts in the background pays.
 SHORT_LIVED = "--js-flags=--no-maglev --no-turbofan --single-threaded"
 CHEAP = PasswordHasher.from_parameters(CHEAPEST)
@@ -117,7 +116,7 @@ def _postgres(programs: Path, home: Path) -> Iterator[str]:
         shutil.chown(home, "postgres", "postgres")
     data = home / "data"
     initdb = [programs / "initdb", "-D", data, "-U", user, "-A", "trust", "-E", "UTF8", "--locale=C", "-N"]
-    subprocess.run([*become, *initdb], check=True, stdout=subprocess.DEVNULL, timeout=120)
+    subprocess.run([*become, *initdb], check=True, stdout=subprocess.DEVNULL, timeout=TIME_LIMIT)
     fast = ["fsync=off", "synchronous_commit=off", "full_page_writes=off", "shared_buffers=32MB", "max_wal_size=96MB"]
     quiet = ["listen_addresses=", f"unix_socket_directories={home}", "log_min_messages=fatal"]
     options = [word for setting in fast + quiet for word in ("-c", setting)]
@@ -132,9 +131,9 @@ def _postgres(programs: Path, home: Path) -> Iterator[str]:
 
 def _create_database(programs: Path, home: Path, user: str, server: "subprocess.Popen[bytes]") -> None:
     """Create the database as soon as the server answers."""
-    deadline = time.monotonic() + POSTGRES_START
+    deadline = time.monotonic() + TIME_LIMIT
     create = [programs / "createdb", "-h", home, "-U", user, "nanny"]
-    while subprocess.run(create, check=False, stderr=subprocess.DEVNULL, timeout=POSTGRES_START).returncode:
+    while subprocess.run(create, check=False, stderr=subprocess.DEVNULL, timeout=TIME_LIMIT).returncode:
         if server.poll() is not None or time.monotonic() > deadline:
             raise RuntimeError(f"PostgreSQL did not start: {(home / 'log').read_text()[-2000:]}")
         time.sleep(0.05)

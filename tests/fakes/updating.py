@@ -126,7 +126,7 @@ class UpdatingAgent:
         for record in self.plane.open_records():
             worker.submit("update_operations", "create", record)
         ends = [asyncio.create_task(one) for one in (worker.idle(), again.wait(), self.dead.wait())]
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(TIME_LIMIT):
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         for one in [*ends, watching]:
             one.cancel()

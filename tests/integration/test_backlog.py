@@ -3,7 +3,6 @@
 import asyncio
 import json
 import threading
-import time
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
@@ -28,6 +27,7 @@ from nanny_ops.control.state import State
 from nanny_ops.protocol.text.clock import stamp
 from tests.integration.control.guide import LXC, METRICS
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 AGENT = "agent-1"
 START = TIME_LIMIT
@@ -101,10 +101,7 @@ def plane(tmp_path: Path) -> Iterator[Plane]:
     thread = threading.Thread(target=server.run)
     thread.start()
     try:
-        deadline = time.monotonic() + START
-        while not server.started or state.phase != "ready":
-            assert time.monotonic() < deadline
-            time.sleep(0.02)
+        until(lambda: server.started and state.phase == "ready")
         state.database.write_now(lambda tx: _enrol(tx, clock()))
         port = server.servers[0].sockets[0].getsockname()[1]
         yield Plane(

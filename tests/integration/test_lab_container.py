@@ -111,11 +111,15 @@ def wait_for_sleep(lab: Lab) -> str:
 
 def test_orphans_are_reaped(running: Lab) -> None:
     inside(running, "sh", "-c", "for i in 1 2 3 4 5; do (sleep 0.1 &) ; done")
-    time.sleep(0.5)
-    lines = inside(running, "sh", "-c", "cat /proc/[0-9]*/stat").stdout.decode().splitlines()
-    states = [line.rpartition(")")[2].split() for line in lines]
-    # A program whose pct exec was killed has its parent outside (0); only those of this init are its to reap.
-    assert [state for state in states if state[0] == "Z" and state[1] != "0"] == []
+
+    def is_reaped() -> bool:
+        lines = inside(running, "sh", "-c", "cat /proc/[0-9]*/stat").stdout.decode().splitlines()
+        states = [line.rpartition(")")[2].split() for line in lines]
+        # A program whose pct exec was killed has its parent outside (0); only those of this init are its to reap.
+        return not any(state[0] == "Z" and state[1] != "0" for state in states)
+
+    time.sleep(0.5)  # before the orphans have ended, there is nothing to reap
+    until(is_reaped)
 
 
 def test_push_and_pull(running: Lab, tmp_path: Path) -> None:
@@ -182,9 +186,7 @@ def test_api_status_follows_the_real_container(running: Lab) -> None:
     assert current.get()["pid"] == running.guest(VMID).pid()
     assert current.get()["mem"] > 0
     upid = api(running).nodes("pve1").lxc(VMID).status.stop.post()
-    deadline = time.monotonic() + 30
-    while api(running).nodes("pve1").tasks(upid).status.get()["status"] == "running" and time.monotonic() < deadline:
-        time.sleep(0.05)
+    until(lambda: api(running).nodes("pve1").tasks(upid).status.get()["status"] != "running")
     assert api(running).nodes("pve1").tasks(upid).status.get()["exitstatus"] == "OK"
     assert current.get()["status"] == "stopped"
 

@@ -35,6 +35,7 @@ from tests.fakes.quick_pace import quick_pace
 from tests.support import processes, served_page
 from tests.support.containers import need_real_containers
 from tests.support.job_contract import supervisors
+from tests.support.processes import TIME_LIMIT
 from tests.support.served_page import ONE
 from tests.support.waiting import until
 
@@ -313,10 +314,10 @@ def test_successor_of_a_killed_supervisor_restores_the_container_state(lab: Lab,
     jobs.start(job_dir, one)
     directory = job_dir / one.job_id
     kill(directory, step)
-    end = time.monotonic() + 60
-    while (state := jobs.recover(job_dir, one.job_id)).phase is not JobPhase.DONE:
-        assert time.monotonic() < end, f"still {state.phase}: {(directory / jobs.JOURNAL).read_text()[-2000:]}"
-        time.sleep(0.1)
+    until(
+        lambda: jobs.recover(job_dir, one.job_id).phase is JobPhase.DONE,
+        log=lambda: (directory / jobs.JOURNAL).read_text()[-2000:],
+    )
     result = ended(job_dir, one)
     assert inside(lab, SNAP).pid() is None
     assert result.report is not None
@@ -330,10 +331,7 @@ def test_successor_of_a_killed_supervisor_restores_the_container_state(lab: Lab,
         assert result.outcome == "agent_error"
         assert not (counts / "scripted").exists()
         assert result.report.protection is None or not result.report.protection.kept
-    end = time.monotonic() + 60
-    while living(str(directory)) or supervisors(directory):
-        assert time.monotonic() < end, "a supervisor or a client of pct is left"
-        time.sleep(0.05)
+    until(lambda: not living(str(directory)) and not supervisors(directory), "no supervisor or client of pct is left")
 
 
 @pytest.mark.rows("F8")
@@ -350,10 +348,7 @@ def test_script_survives_killed_supervisor_and_pct_and_is_reattached(lab: Lab, j
         os.kill(pid, signal.SIGKILL)
     signal_session(int((directory / "session").read_text().split()[1]), signal.SIGKILL)
     scripted.with_name("gate").touch()
-    end = time.monotonic() + 60
-    while (state := jobs.recover(job_dir, one.job_id)).phase is not JobPhase.DONE:
-        assert time.monotonic() < end, f"still {state.phase}"
-        time.sleep(0.1)
+    until(lambda: jobs.recover(job_dir, one.job_id).phase is JobPhase.DONE)
     result = ended(job_dir, one)
     assert (result.outcome, [p.name for p in result.packages]) == ("ok", ["app"]), result.reason
     assert (directory / "stdout").read_text().startswith("before\n")
@@ -368,7 +363,8 @@ def hook(body: str) -> HookScript:
 
 def kill(directory: Path, step: str) -> None:
     """Kill the supervisor as soon as its journal says that a step has begun; of the script as soon as it speaks."""
-    end, journal, begun = time.monotonic() + 60, directory / jobs.JOURNAL, f'"begin", "step": "{step}"'
+    # A step may last only a moment, which the growing pauses of until() could miss.
+    end, journal, begun = time.monotonic() + TIME_LIMIT, directory / jobs.JOURNAL, f'"begin", "step": "{step}"'
     while not (journal.exists() and begun in journal.read_text()):
         assert time.monotonic() < end, f"{step} was never begun"
         time.sleep(0.01)

@@ -1,7 +1,6 @@
 """Supervisors that begin in the same instant: one has the target, the other ends as blocked and names it."""
 
 import threading
-import time
 from pathlib import Path
 
 import pytest
@@ -10,6 +9,7 @@ from nanny_ops.machine.interface.verbs import JobPhase, JobResult, ScriptJob
 from nanny_ops.machine.jobs import job as jobs
 from nanny_ops.machine.launch.launcher import detached
 from tests.support.job_contract import signed
+from tests.support.waiting import until
 
 
 def begin(folder: Path, order: ScriptJob) -> None:
@@ -17,10 +17,8 @@ def begin(folder: Path, order: ScriptJob) -> None:
 
 
 def result_of(folder: Path, job_id: str) -> JobResult:
-    ends = time.monotonic() + 60
-    while (state := jobs.get_state(folder, job_id)).phase is not JobPhase.DONE:
-        assert time.monotonic() < ends, state
-        time.sleep(0.1)
+    until(lambda: jobs.get_state(folder, job_id).phase is JobPhase.DONE)
+    state = jobs.get_state(folder, job_id)
     assert state.result is not None
     return state.result
 
@@ -35,10 +33,10 @@ def test_two_jobs_of_one_target_do_not_run_together(tmp_path: Path) -> None:
         one.start()
     for one in threads:
         one.join()
-    ends = time.monotonic() + 60
-    while not (over := [one.job_id for one in orders if jobs.get_state(folder, one.job_id).phase is JobPhase.DONE]):
-        assert time.monotonic() < ends, "neither gave way"
-        time.sleep(0.1)
+    over = until(
+        lambda: [one.job_id for one in orders if jobs.get_state(folder, one.job_id).phase is JobPhase.DONE],
+        "one of them gives way",
+    )
     blocked, runs = over[0], ({"op-1", "op-2"} - set(over)).pop()
     found = result_of(folder, blocked)
     assert (found.outcome, found.exit_code) == ("blocked", None)

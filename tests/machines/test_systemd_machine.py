@@ -5,7 +5,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -21,6 +20,7 @@ from nanny_ops.machine.run import run
 from tests.machines.conftest import need_machines
 from tests.support.machines.file_tree import differences, snapshot
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.machine
 SUITES = {"bookworm": "12.", "trixie": "13."}
@@ -87,12 +87,12 @@ def test_put_and_get_copy_files_and_snapshots_show_the_changes(machine: SystemdM
 
 def test_machine_reaches_the_host_and_has_no_default_route(machine: SystemdMachine) -> None:
     with socket.create_server((machine.host_address, 0)) as server:
-        server.settimeout(30)
+        server.settimeout(TIME_LIMIT)
         port = server.getsockname()[1]
         ask = f"import socket; socket.create_connection(({machine.host_address!r}, {port}), 20).sendall(b'here')"
         machine.must("python3", "-c", ask)
         with server.accept()[0] as link:
-            link.settimeout(30)
+            link.settimeout(TIME_LIMIT)
             assert link.recv(4) == b"here"
     assert "default" not in machine.must("ip", "route")
 
@@ -147,10 +147,7 @@ def test_a_machine_whose_lab_was_killed_ends_and_is_cleared_away(
         assert nspawn.first_process(other.name) is not None
         (machine_note.FOLDER / other.name).rename(own_notes / other.name)
         lab.kill()
-    deadline = time.monotonic() + 60
-    while nspawn.members(other.name):
-        assert time.monotonic() < deadline, "the machine outlives the process that booted it"
-        time.sleep(0.1)
+    until(lambda: not nspawn.members(other.name), "the machine ends with the process that booted it")
     assert traces(other) != []
     lock = systemd_machine._lock(other.rootfs)
     moved = (tmp_path / "lab").rename(tmp_path / "garbage")

@@ -54,7 +54,7 @@ def test_machines_reach_each_other_and_a_control_plane(tmp_path: Path) -> None:
             subprocess.run([*ssh, name, number], check=True, timeout=TIME_LIMIT)
         token = Path(testbed["control_plane"]["token_file"]).read_text().strip()
         trusted = ssl.create_default_context(cafile=testbed["control_plane"]["ca_file"])
-        with httpx.Client(base_url=testbed["control_plane"]["url"], verify=trusted, timeout=30) as http:
+        with httpx.Client(base_url=testbed["control_plane"]["url"], verify=trusted, timeout=TIME_LIMIT) as http:
             told = http.get("/api/agents", headers={"Authorization": f"Bearer {token}"}).raise_for_status()
         assert told.json()["items"] == []
     finally:

@@ -34,6 +34,7 @@ from nanny_ops.protocol.probe import Probe
 from tests.machines.conftest import need_machines
 from tests.support.machines.qemu_ga import RealInside
 from tests.support.steps import VM, step
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.machine
 VMID = 201
@@ -130,11 +131,7 @@ def test_script_output_is_complete_after_an_api_outage(target: Qemu, lab: Lab, t
     call = ordered("#!/bin/sh\necho before\nsleep 5\necho after\necho '[]'\n", tmp_path)
     with ThreadPoolExecutor(1) as threads:
         running = threads.submit(carried_out, target, call, tmp_path)
-        until = time.monotonic() + 60
-        while time.monotonic() < until and not (tmp_path / "stdout").exists():
-            time.sleep(0.1)
-        while time.monotonic() < until and not (tmp_path / "stdout").read_text():
-            time.sleep(0.1)
+        until(lambda: (tmp_path / "stdout").exists() and (tmp_path / "stdout").read_text())
         lab.cause("status=595")
         try:
             time.sleep(7)
@@ -250,10 +247,9 @@ def test_vm_job_runs_to_completion_under_its_supervisor(target: Qemu) -> None:
         dry_run=True,
         output_cap=1 << 20,
     )
-    state, until = job.start(target.jobs_dir, ordered_job), time.monotonic() + 60
-    while state.phase is not JobPhase.DONE and time.monotonic() < until:
-        time.sleep(0.2)
-        state = job.get_state(target.jobs_dir, ordered_job.job_id)
+    job.start(target.jobs_dir, ordered_job)
+    until(lambda: job.get_state(target.jobs_dir, ordered_job.job_id).phase is JobPhase.DONE)
+    state = job.get_state(target.jobs_dir, ordered_job.job_id)
     assert state.result is not None
     assert (state.result.outcome, state.result.reason) == ("nothing_to_do", "There is nothing to update.")
 

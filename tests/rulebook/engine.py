@@ -10,6 +10,7 @@ from pathlib import Path
 import psutil
 import yaml
 
+from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
 from tests.support.waiting import until
 
@@ -104,7 +105,7 @@ class Engine:
                 one.send_signal(signal.SIGKILL)
             except psutil.NoSuchProcess:
                 continue
-        self._process.wait(30)
+        self._process.wait(TIME_LIMIT)
         self._process = None
         self._children += children
 

@@ -1,7 +1,6 @@
 """After an update all that ran still runs as it did, also in what no Compose file says; or the project is left."""
 
 import json
-import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -12,6 +11,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import JobResult
 from tests.integration.applications.patching import REGISTRY, STAYS, Node, compose, order, report, service, whys
 from tests.support.docker_lab import DockerGuest, old_and_new
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 UNWATCHED = Plan()
@@ -294,8 +294,7 @@ def test_a_cancelled_order_leaves_no_service_down(guest: DockerGuest, node: Node
     job, data = order(guest, plan=UNWATCHED), guest.root / "opt/shop/data"
     with ThreadPoolExecutor() as pool:
         running = pool.submit(node.run, job)
-        while not ((data / "begun").exists() or running.done()):
-            time.sleep(0.2)
+        until(lambda: (data / "begun").exists() or running.done())
         (node.jobs_dir / job.job_id / "cancel").touch()
         (data / "go").touch()
         assert whys(running.result()) == {"app": "", "migrate": ""}

@@ -15,6 +15,7 @@ from nanny_ops.protocol.diagnosis import CommandResult, DiagnosticStep, Scope, S
 from tests.integration.applications.patching import PLAN, REGISTRY, STAYS, Node, compose, order, report, service, whys
 from tests.support.docker_lab import DockerGuest
 from tests.support.job_contract import supervisors
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
 DATA = "volumes: [./data:/data]"
@@ -141,8 +142,7 @@ def test_an_update_goes_on_when_its_supervisor_is_killed_and_the_migration_runs_
     for pid in supervisors(directory):
         os.kill(pid, signal.SIGKILL)
     signal_session(int((directory / "session").read_text().split()[1]), signal.SIGKILL)
-    while supervisors(directory):
-        time.sleep(0.2)
+    until(lambda: not supervisors(directory))
     runs.with_name("go").touch()
     result = node.run(job)
     assert (result.outcome, whys(result)) == ("ok", {"app": "", "migrate": ""}), result.reason

@@ -12,6 +12,7 @@ import pytest
 from tests.integration.collection.conftest import PATIENCE, Ansible
 from tests.integration.control.conftest import Agent, Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
+from tests.support.processes import TIME_LIMIT
 
 GUESTS = 1000
 #: Ansible is slow where all cores are busy; each of a test's programs has its own limit.
@@ -54,7 +55,7 @@ def container(vmid: int) -> dict[str, Any]:
 
 
 def asked(ansible: Ansible) -> int:
-    lines = httpx.get(f"{ansible.url}/metrics", timeout=30).text.splitlines()
+    lines = httpx.get(f"{ansible.url}/metrics", timeout=TIME_LIMIT).text.splitlines()
     return sum(int(float(line.split()[-1])) for line in lines if 'nanny_http_requests_total{method="GET"' in line)
 
 

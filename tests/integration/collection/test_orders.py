@@ -13,6 +13,7 @@ from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
 from tests.support.event_source import load_source
+from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
 
 OPENSSL = {"name": "openssl", "version": "3.0.15-1", "old_version": "3.0.14-1", "action": "upgrade", "security": True}
@@ -34,7 +35,7 @@ class Worker(threading.Thread):
 
     def stop(self) -> None:
         self._over.set()
-        self.join(30)
+        self.join(TIME_LIMIT)
 
     def _do(self, topic: str, record: dict[str, Any]) -> None:
         self.seen.append(record)

@@ -36,7 +36,6 @@ ROLES = ("admin", "operator", "viewer")
 STRANGER = "stranger"
 #: Seconds until it is ready: eight on a quiet core, many more where others keep all cores busy.
 START = TIME_LIMIT
-STOP = 30
 #: Seconds for an answer on a busy machine.
 ANSWER = 60
 #: For clients of plain HTTP: by default httpx loads all public authorities for each client, which takes 40 ms.
@@ -92,13 +91,13 @@ class Server:
                 raise RuntimeError(f"the control plane did not start: {self.log_file.read_text()[-4000:]}")
             time.sleep(0.05)
 
-    def stop(self) -> None:
+    def stop(self, seconds: float = TIME_LIMIT) -> None:
         """End it as a service manager does."""
         if self._process is None:
             return
         self._process.terminate()
         try:
-            self._process.wait(STOP)
+            self._process.wait(seconds)
         except subprocess.TimeoutExpired:
             self.kill()
             raise
@@ -108,7 +107,7 @@ class Server:
         """End it as a power cut does."""
         if self._process is not None:
             self._process.kill()
-            self._process.wait(STOP)
+            self._process.wait(TIME_LIMIT)
             self._process = None
 
     def log(self) -> str:

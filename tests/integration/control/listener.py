@@ -8,7 +8,7 @@ from typing import Any
 
 import httpx
 
-from tests.integration.control.conftest import Agent, Server
+from tests.integration.control.conftest import ANSWER, Agent, Server
 
 CHANNELS = ["investigations", "patch_operations"]
 
@@ -45,7 +45,7 @@ class Listener:
         self._chunked = False
         self.comments = 0
         self.fields: list[str] = []
-        head = self._read_up_to(b"\r\n\r\n", 10).decode().split("\r\n")
+        head = self._read_up_to(b"\r\n\r\n", ANSWER).decode().split("\r\n")
         self.status = int(head[0].split()[1])
         self.headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in head[1:])}
         self._raw, self._bytes, self._chunked = self._bytes, b"", "transfer-encoding" in self.headers
@@ -61,7 +61,7 @@ class Listener:
         """Hang up."""
         self._socket.close()
 
-    def next(self, timeout: float = 10) -> Event:
+    def next(self, timeout: float = ANSWER) -> Event:
         """Return the next event; TimeoutError when none comes, EOFError when the stream has ended."""
         deadline = time.monotonic() + timeout
         while True:
@@ -92,13 +92,14 @@ class Listener:
             return True
         return False
 
-    def drain(self, timeout: float) -> int:
+    def drain(self) -> int:
         """Read until the other side ends the stream and return the bytes; TimeoutError when it does not."""
-        self._socket.settimeout(timeout)
-        size = len(self._bytes)
-        while piece := self._socket.recv(1 << 20):
+        size, deadline = len(self._bytes), time.monotonic() + ANSWER
+        while True:
+            self._socket.settimeout(max(0.001, deadline - time.monotonic()))
+            if not (piece := self._socket.recv(1 << 20)):
+                return size
             size += len(piece)
-        return size
 
     def _read_up_to(self, mark: bytes, timeout: float) -> bytes:
         deadline = time.monotonic() + timeout

@@ -8,6 +8,7 @@ from typing import Any
 import httpx
 
 from tests.integration.control.conftest import NO_AUTHORITIES, Server, client_of
+from tests.support.processes import TIME_LIMIT
 
 CHANNELS = ["investigations", "patch_operations", "reboot_operations"]
 #: What it says of itself while it polls: little, and half of it wrong.
@@ -138,7 +139,7 @@ def claim(http: httpx.Client, device_code: str, **fields: Any) -> httpx.Response
 
 def enrol_old(server: Server, person: httpx.Client, **fields: Any) -> OldAgent:
     """Take an agent through the device flow of its dialect."""
-    with httpx.Client(base_url=server.url, timeout=20, verify=NO_AUTHORITIES) as http:
+    with httpx.Client(base_url=server.url, timeout=TIME_LIMIT, verify=NO_AUTHORITIES) as http:
         started = http.post("/api/agent", json={"action": "device-auth-start"}).json()
         allow = {"action": "authorize", "user_code": started["user_code"]}
         person.post("/api/agent", json=allow).raise_for_status()

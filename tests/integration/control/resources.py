@@ -2,7 +2,6 @@
 
 import contextlib
 import socket
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -13,7 +12,8 @@ from nanny_ops.control.findings import finding_service, tracking
 from nanny_ops.control.schedules.store import offline_schedule_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
-from tests.integration.control.conftest import START, Server, enrol_by
+from tests.integration.control.conftest import Server, enrol_by
+from tests.support.waiting import until
 
 POLICY = {"mode": "dry-run"}
 WINDOW: dict[str, Any] = {"name": "daily", "cron": "0 2 * * *", "duration_seconds": 7200}
@@ -85,10 +85,8 @@ def _orders(server: Server, team_id: str, person: httpx.Client) -> dict[str, str
     with contextlib.closing(node.client):
         node.client.post("/api/agent-schedule", json={"version": ""}).raise_for_status()
     ids["offline_id"] = server.in_store(lambda tx: offline_schedule_store.filter_by(tx, agent_id=node.id))[0].id
-    deadline, query = time.monotonic() + START, {"agent_id": node.id, "kind": "drain"}
-    while not (drains := person.get("/api/orders", params=query).raise_for_status().json()["items"]):
-        assert time.monotonic() < deadline, "the maintenance ordered no drain"
-        time.sleep(0.1)
+    query = {"agent_id": node.id, "kind": "drain"}
+    drains = until(lambda: person.get("/api/orders", params=query).raise_for_status().json()["items"], "a drain")
     ids["readiness_id"] = post(person, "/api/orders", {"kind": "readiness", "agent_id": node.id})
     return {**ids, "drain_id": drains[0]["id"]}
 

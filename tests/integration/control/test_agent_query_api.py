@@ -13,6 +13,7 @@ from nanny_ops.lab.lab import Lab
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.test_token_api import own
 from tests.support import forked_program
+from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
 
 Enrol = Callable[..., Agent]
@@ -39,7 +40,7 @@ class Node:
     def stop(self) -> None:
         if self.child is not None:
             self.child.terminate()
-            self.child.wait(30)
+            self.child.wait(TIME_LIMIT)
 
     def order(self, **asked: object) -> httpx.Response:
         return self.operator.post("/api/patches", json={"agent_id": self.id, "mode": "apply", "vmid": "4711", **asked})

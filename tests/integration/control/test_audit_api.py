@@ -14,6 +14,7 @@ from nanny_ops.cli.operator.accounts import audit
 from nanny_ops.errors import Forbidden, SettingsError
 from tests.integration.control.conftest import PASSWORD, Server, email, enrol_by, make_server, sign_in
 from tests.integration.control.listener import deliver, order
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.fixture(scope="module")
@@ -79,7 +80,7 @@ def test_the_request_id_is_the_one_that_was_answered(audited: Server, admin: htt
 
 
 def test_failed_sign_ins_are_noted_without_what_was_typed(audited: Server, admin: httpx.Client) -> None:
-    with httpx.Client(base_url=audited.url, timeout=20) as nobody:
+    with httpx.Client(base_url=audited.url, timeout=TIME_LIMIT) as nobody:
         for name in (email("viewer"), "my-pass-phrase@example.com"):
             body = {"email": name, "password": "not this one"}
             assert nobody.post("/api/auth/login", json=body).status_code == 401
@@ -98,7 +99,7 @@ def test_the_actor_of_a_sign_in_is_the_user(audited: Server, admin: httpx.Client
 def test_audit_entry_names_both_the_token_and_its_owner(audited: Server, admin: httpx.Client) -> None:
     made = admin.post("/api/tokens", json={"name": "by night", "scopes": ["enrol"]}).json()
     headers = {"Authorization": f"Bearer {made['token']}"}
-    httpx.post(f"{audited.url}/api/enrollment-tokens", json={"name": "x"}, headers=headers, timeout=20)
+    httpx.post(f"{audited.url}/api/enrollment-tokens", json={"name": "x"}, headers=headers, timeout=TIME_LIMIT)
     noted = entries(admin, action="token.add")[0]
     assert (noted["name"], noted["token_id"]) == (email("admin"), made["id"])
 

@@ -3,7 +3,9 @@
 import httpx
 import pytest
 
+from nanny_ops.control.http.streams import UNBOUND_LIFETIME
 from tests.integration.control.conftest import make_server
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.mark.rows("G0-HL-01")
@@ -43,8 +45,8 @@ def test_unknown_routes_and_methods_return_structured_errors(anonymous: httpx.Cl
 def test_an_open_stream_does_not_hold_the_shutdown_up(tmp_path_factory: pytest.TempPathFactory) -> None:
     server = make_server(tmp_path_factory.mktemp("draining") / "data")
     server.start()
-    with httpx.stream("GET", f"{server.url}/api/realtime", timeout=10) as stream:
+    with httpx.stream("GET", f"{server.url}/api/realtime", timeout=TIME_LIMIT) as stream:
         lines = stream.iter_lines()
         assert next(lines) == "event: connect"
-        server.stop()
+        server.stop(seconds=UNBOUND_LIFETIME / 2)  # later the stream would end by itself
         assert not [line for line in lines if line.startswith("event: record")]

@@ -12,6 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from tests.integration.control.conftest import Agent, Server, client_of
 from tests.integration.control.inventory import reading
+from tests.support.processes import TIME_LIMIT
 
 PATH = "/api/proxmox/inventory"
 
@@ -128,7 +129,7 @@ def test_a_stream_ends_with_its_token(server: Server, operator: httpx.Client) ->
     made = operator.post("/api/tokens", json={"name": "follower", "scopes": ["read"]}).json()
     with (
         client_of(server, made["token"]) as follower,
-        follower.stream("GET", "/api/proxmox/events/stream", timeout=30) as stream,
+        follower.stream("GET", "/api/proxmox/events/stream", timeout=TIME_LIMIT) as stream,
     ):
         lines = stream.iter_lines()
         assert "connect" in next(lines)

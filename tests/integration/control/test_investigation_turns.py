@@ -1,7 +1,6 @@
 """Whole investigations over real HTTP, with a model on loopback: agents, the command line, triggers and crashes."""
 
 import json
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -17,6 +16,7 @@ from tests.integration.control.conftest import Agent, Server, make_server, sign_
 from tests.integration.control.conversation import Conversation, investigating
 from tests.integration.control.listener import deliver
 from tests.integration.control.old_agent import OldStream, enrol_old
+from tests.support.waiting import until
 
 FUNCTION, KEY = "tensorzero::function_name::diagnose_and_heal", "key-of-the-gateway"
 TRACE = {"name": "disk_trace", "type": "tracepoint", "target": "block:block_rq_complete", "duration": 15}
@@ -196,8 +196,7 @@ def test_a_failed_probe_starts_an_investigation(operator: httpx.Client, agent: A
     patch = operator.post("/api/patches", json={"agent_id": agent.id, "mode": "apply"}).json()["id"]
     report = {"probes": [{"name": "http 80", "healthy": False}]}
     deliver(agent, patch, b"", success=False, outcome="unhealthy", report=report).raise_for_status()
-    while not (found := listed(operator, agent.id)):
-        time.sleep(0.2)
+    found = until(lambda: listed(operator, agent.id))
     assert [(row["created_by"], "http 80" in row["issue"]) for row in found] == [("failed-patch", True)]
 
 
@@ -209,8 +208,7 @@ def test_a_rollback_is_explained_without_an_investigation(
     patch = operator.post("/api/patches", json={"agent_id": agent.id, "mode": "apply"}).json()["id"]
     report = {"probes": [{"name": "http 80", "healthy": False}], "evidence": [{"subject": "app.service", "text": line}]}
     deliver(agent, patch, b"", success=False, outcome="rolled_back", report=report).raise_for_status()
-    while not operator.get(f"/api/patches/{patch}").json()["explanation"]:
-        time.sleep(0.2)
+    until(lambda: operator.get(f"/api/patches/{patch}").json()["explanation"])
     token = operator.headers["Authorization"].removeprefix("Bearer ")
     runner = CliRunner(env={"NANNY_URL": server.url, "NANNY_TOKEN": token, "XDG_CONFIG_HOME": str(tmp_path)})
     shown = " ".join(runner.invoke(app, ["patch", "show", patch]).output.split())

@@ -14,6 +14,7 @@ from tests.integration.control.conftest import NO_AUTHORITIES, Agent, Server, cl
 from tests.integration.control.guide import METRICS as FLAT
 from tests.integration.control.listener import Listener
 from tests.integration.control.old_agent import CLAIM, METRICS, OldAgent, OldStream, claim, enrol_old
+from tests.support.processes import TIME_LIMIT
 
 LIST = 'Reading package lists...\n[{"name":"nginx","version":"1.2","old_version":"1.1"}]\n'
 #: What older scripts print.
@@ -65,7 +66,7 @@ def test_minimal_legacy_device_flow_enrolls_an_agent(
     assert set(granted.json()) == {"access_token", "refresh_token", "expires_in", "agent_id"}
     assert granted.json()["expires_in"] == 3600
     headers = {"Authorization": f"Bearer {granted.json()['access_token']}", "User-Agent": "Go-http-client/1.1"}
-    with httpx.Client(base_url=server.url, headers=headers, timeout=20, verify=NO_AUTHORITIES) as client:
+    with httpx.Client(base_url=server.url, headers=headers, timeout=TIME_LIMIT, verify=NO_AUTHORITIES) as client:
         the_rest_of_the_exchange(OldAgent(client, granted.json()), operator)
 
 
@@ -502,7 +503,7 @@ def test_reboot_is_sent_acknowledged_and_completed_by_uptime(old: OldAgent, oper
     tells(old, 86_400)
     acknowledged = time.monotonic()
     while (found := operator.get(f"/api/reboots/{placed['id']}").json())["status"] == "running":
-        assert time.monotonic() < acknowledged + 60
+        assert time.monotonic() < acknowledged + TIME_LIMIT
         if time.monotonic() > acknowledged + 6:  # two sweeps have not been misled
             tells(old, 1)
         time.sleep(0.5)

@@ -13,6 +13,7 @@ from websockets.sync.client import connect
 
 from tests.integration.control.conftest import PASSWORD, Server, email, make_server
 from tests.support import nginx
+from tests.support.processes import TIME_LIMIT
 from tests.support.served_app import PATIENCE, receive_up_to, send
 from tests.support.waiting import until
 
@@ -37,7 +38,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     try:
         with (
             nginx.running(nginx.PROXY, home, [server.port]) as proxy,
-            httpx.Client(base_url=proxy.url, verify=proxy.trust, timeout=20) as client,
+            httpx.Client(base_url=proxy.url, verify=proxy.trust, timeout=TIME_LIMIT) as client,
         ):
             yield Site(client, server)
     finally:
@@ -71,7 +72,7 @@ def test_proxy_passes_head_responses_and_cache_headers_through(site: Site) -> No
 def test_proxy_does_not_buffer_streams_and_head_requests_end(site: Site, method: str) -> None:
     login = site.client.post("/api/auth/login", json={"email": email("viewer"), "password": PASSWORD}).json()
     asked = {"Authorization": f"Bearer {login['access_token']}"}
-    with site.client.stream(method, "/api/proxmox/events/stream", headers=asked, timeout=10) as stream:
+    with site.client.stream(method, "/api/proxmox/events/stream", headers=asked, timeout=TIME_LIMIT) as stream:
         assert re.match("text/event-stream", stream.headers["content-type"])
         if method == "GET":
             assert next(stream.iter_lines()) == "event: connect"

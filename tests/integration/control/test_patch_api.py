@@ -12,6 +12,7 @@ from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.protocol.text.clock import now, parse_stamp, stamp
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver, order
+from tests.support.processes import TIME_LIMIT
 
 Enrol = Callable[..., Agent]
 
@@ -161,7 +162,7 @@ def test_create_patch_response_matches_a_later_get(operator: httpx.Client, agent
 @pytest.mark.parametrize("header", [None, "Bearer nop_guessed"])
 def test_order_without_a_valid_token_gets_401(server: Server, header: str | None) -> None:
     headers = {"Authorization": header} if header else {}
-    assert httpx.post(f"{server.url}/api/patches", json={}, headers=headers, timeout=20).status_code == 401
+    assert httpx.post(f"{server.url}/api/patches", json={}, headers=headers, timeout=TIME_LIMIT).status_code == 401
 
 
 def test_lists_are_filtered_and_paged(

@@ -9,6 +9,7 @@ from nanny_ops.protocol.text.clock import now, stamp
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.integration.control.guide import METRICS
 from tests.integration.control.listener import deliver, listening, order
+from tests.support.processes import TIME_LIMIT
 from tests.unit.control.conftest import emptied
 
 pytestmark = pytest.mark.postgres
@@ -40,7 +41,7 @@ def test_order_is_delivered_and_completed_on_postgres(on_postgres: Server) -> No
 
 
 def test_control_plane_on_postgres_is_ready_and_survives_a_kill(on_postgres: Server) -> None:
-    checks = httpx.get(f"{on_postgres.url}/health/ready", timeout=10).json()["checks"]
+    checks = httpx.get(f"{on_postgres.url}/health/ready", timeout=TIME_LIMIT).json()["checks"]
     assert checks["database"] == "connected"
     on_postgres.kill()
     on_postgres.start()

@@ -28,6 +28,7 @@ from nanny_ops.errors import NannyError
 from nanny_ops.protocol.operation import Ack, Outcome, Status
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.text.clock import EPOCH
+from tests.support.processes import TIME_LIMIT
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.conftest import emptied
@@ -69,7 +70,7 @@ class Planes:
         gate = threading.Barrier(len(works))
 
         def run(place: int, work: Callable[[Tx], T]) -> T | NannyError:
-            gate.wait(30)
+            gate.wait(TIME_LIMIT)
             try:
                 return self.both[place % 2].write_now(work)
             except NannyError as error:

@@ -260,7 +260,7 @@ def test_status_change_is_sent_as_an_update_event(server: Server, enrol: Enrol, 
 def test_the_newest_stream_of_an_agent_wins(server: Server, enrol: Enrol, operator: httpx.Client) -> None:
     agent = enrol(platform="debian")
     with listening(server, agent) as old, listening(server, agent) as new:
-        old.drain(5)
+        old.drain()
         placed = order(operator, agent)
         assert new.next().data["record"]["id"] == placed["id"]
 
@@ -280,10 +280,10 @@ def test_two_machines_sharing_an_identity_are_flagged_as_duplicates(
 
     with listening(server, lonely), listening(server, agent) as first:
         with listening(server, agent) as second:
-            first.drain(5)
+            first.drain()
             assert shown(agent) == (False, False), "one replacement is a line that broke"
             with listening(server, agent):
-                second.drain(5)
+                second.drain()
                 assert shown(agent) == (True, True)
                 assert shown(lonely) == (False, False)
         told = server.in_store(lambda tx: event_store.after(tx, 0, 100_000, subject=agent.id))
@@ -325,7 +325,7 @@ def test_revoking_an_agent_ends_its_stream(server: Server, enrol: Enrol, operato
     agent = enrol()
     with listening(server, agent) as stream:
         assert operator.post(f"/api/agents/{agent.id}/revoke").status_code == 200
-        stream.drain(5)
+        stream.drain()
 
 
 @pytest.mark.rows("G0-RT-05", "F10")
@@ -336,9 +336,9 @@ def test_a_listener_that_does_not_read_is_closed_and_disturbs_nobody(
     with listening(server, slow, receive_buffer=4096) as stuck, listening(server, quick) as stream:
         written = server.in_store(lambda tx: _flood(tx, slow.id))
         placed = order(operator, quick)  # its commit wakes the server, which finds the flood too
-        assert stream.next(20).data["record"]["id"] == placed["id"]
+        assert stream.next().data["record"]["id"] == placed["id"]
         time.sleep(1)
-        assert stuck.drain(20) < written
+        assert stuck.drain() < written
 
 
 def _flood(tx: Tx, agent_id: str) -> int:
@@ -369,7 +369,7 @@ def test_a_restart_ends_streams_at_once_and_loses_nothing(tmp_path: Path) -> Non
                 last = stream.next().id
                 server.stop()
                 assert "graceful shutdown exceeded" not in server.log(), "the server waited for the streams"
-                stream.drain(5)
+                stream.drain()
             server.start()
             missed = order(operator, agent)
             server.kill()

@@ -78,10 +78,10 @@ def test_a_stream_ends_when_the_other_plane_replaces_or_revokes_it(planes: tuple
         agent = enrol_by(one, admin, "replaced")
         with agent.client, listening(one, agent) as old, listening(two, agent) as new:
             with pytest.raises(EOFError):
-                old.next(ANSWER)
+                old.next()
             admin.post(f"/api/agents/{agent.id}/revoke").raise_for_status()
             with pytest.raises(EOFError):
-                new.next(ANSWER)
+                new.next()
 
 
 def test_a_clone_is_found_although_each_machine_keeps_to_one_plane(planes: tuple[Server, Server]) -> None:
@@ -93,7 +93,7 @@ def test_a_clone_is_found_although_each_machine_keeps_to_one_plane(planes: tuple
             wanted = {"clientId": stream.client_id(), "subscriptions": CHANNELS, "process": str(plane.port)}
             agent.client.post("/api/realtime", json=wanted).raise_for_status()
             if before is not None:
-                before.drain(ANSWER)
+                before.drain()
             before = stream
         until(lambda: operator.get(f"/api/agent/{agent.id}").json()["duplicate_identity"])
 

@@ -19,6 +19,7 @@ from nanny_ops.errors import NotFound
 from tests.integration.control import test_tenancy_api as tenancy
 from tests.integration.control.conftest import PASSWORD, Server, enrol_by, make_server, sign_in
 from tests.integration.control.guide import CLUSTER, METRICS, NODE
+from tests.support.processes import TIME_LIMIT
 
 Plane = tuple[Server, httpx.Client]
 
@@ -83,7 +84,7 @@ def test_member_of_two_teams_must_select_one(plane: Plane) -> None:
     admin.put("/api/teams/other/members/two@example.com", json={"role": "operator"}).raise_for_status()
     token = httpx.post(f"{server.url}/api/auth/login", json={"email": "two@example.com", "password": PASSWORD}).json()
     headers = {"Authorization": f"Bearer {token['access_token']}"}
-    with httpx.Client(base_url=server.url, headers=headers, timeout=20) as two:
+    with httpx.Client(base_url=server.url, headers=headers, timeout=TIME_LIMIT) as two:
         unclear = refused(two.post("/api/enrollment-tokens", json={"name": "x"}))
         assert (unclear.status, unclear.details["teams"]) == (422, ["default", "other"])
         assert "--team" in unclear.message
@@ -97,7 +98,7 @@ def test_member_of_two_teams_must_select_one(plane: Plane) -> None:
             listed = two.get("/api/enrollment-tokens?name=x", headers=in_team(team)).json()
             assert listed["total"] == there, team
         assert two.get("/api/scripts", headers=in_team("nobody's")).status_code == 404
-        with httpx.Client(base_url=server.url, timeout=20) as machine:
+        with httpx.Client(base_url=server.url, timeout=TIME_LIMIT) as machine:
             started = machine.post("/api/auth", json={"action": "device-auth-start", "hostname": "h"}).json()
         allow = {"action": "authorize", "user_code": started["user_code"]}
         assert "several" in two.post("/api/auth", json=allow).json()["error_description"]

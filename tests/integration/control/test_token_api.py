@@ -42,7 +42,7 @@ def register(server: Server, secret: str, **said: Any) -> httpx.Response:
         f"{server.url}/api/auth",
         json=body,
         headers={"Authorization": f"Bearer {secret}"},
-        timeout=20,
+        timeout=TIME_LIMIT,
         verify=NO_AUTHORITIES,
     )
 
@@ -56,7 +56,9 @@ def test_a_machine_enrols_with_a_token_and_works(server: Server, operator: httpx
     with client_of(server, tokens["access_token"]) as agent:
         assert agent.get(f"/api/agent/{tokens['agent_id']}").json()["hostname"] == "pve9"
     refreshed = httpx.post(
-        f"{server.url}/api/auth", json={"action": "refresh", "refresh_token": register_again(server, made)}, timeout=20
+        f"{server.url}/api/auth",
+        json={"action": "refresh", "refresh_token": register_again(server, made)},
+        timeout=TIME_LIMIT,
     )
     assert refreshed.json()["agent_id"] == tokens["agent_id"]
     shown = next(one for one in operator.get("/api/agents?limit=500").json()["items"] if one["tags"] == ["rack4"])
@@ -78,7 +80,7 @@ def test_bad_tokens_enrol_nobody(server: Server, operator: httpx.Client, enrol: 
     assert register(server, own(operator, scopes=["admin"])["token"]).json()["error"] == "invalid_token"
     person = operator.headers["Authorization"].removeprefix("Bearer ")
     assert register(server, person).status_code == 401
-    missing = httpx.post(f"{server.url}/api/auth", json={"action": "register-with-token"}, timeout=20)
+    missing = httpx.post(f"{server.url}/api/auth", json={"action": "register-with-token"}, timeout=TIME_LIMIT)
     assert (missing.status_code, missing.json()["error"]) == (401, "unauthorized")
     with client_of(server, made["token"]) as holder:
         assert holder.get("/api/agents").status_code == 401
@@ -250,7 +252,7 @@ def test_the_real_agent_works_on_a_static_token_until_it_is_revoked(
             assert (shown.returncode, "revoked" in shown.stdout) == (4, True)
         finally:
             child.terminate()
-            child.wait(30)
+            child.wait(TIME_LIMIT)
     assert child.returncode == 0
     file.write_text(second["token"] + "\n")
     shown = run(program, "status", env=env)

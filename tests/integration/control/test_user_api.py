@@ -4,6 +4,7 @@ import httpx
 import pytest
 
 from tests.integration.control.conftest import PASSWORD, Server, client_of, email, sign_in
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.mark.rows("A-01")
@@ -66,7 +67,7 @@ def test_accounts_are_made_changed_and_removed_by_admins(
     assert admin.get("/api/users", params={"email": "new@example.com"}).json()["items"] == [made.json()]
 
     sign = {"email": "new@example.com", "password": "first pass phrase"}
-    token = httpx.post(f"{server.url}/api/auth/login", json=sign, timeout=20).json()["access_token"]
+    token = httpx.post(f"{server.url}/api/auth/login", json=sign, timeout=TIME_LIMIT).json()["access_token"]
     with client_of(server, token) as own:
         assert own.get("/api/auth/me").json()["roles"] == {"team-default": "operator"}
         assert admin.patch(where, json={"role": "viewer"}).json()["roles"] == {"team-default": "viewer"}
@@ -79,14 +80,14 @@ def test_accounts_are_made_changed_and_removed_by_admins(
         assert admin.put(password, json={"password": "second pass phrase"}).json() == {"changed": True}
         assert own.get("/api/auth/me").status_code == 401
     sign["password"] = "second pass phrase"
-    token = httpx.post(f"{server.url}/api/auth/login", json=sign, timeout=20).json()["access_token"]
+    token = httpx.post(f"{server.url}/api/auth/login", json=sign, timeout=TIME_LIMIT).json()["access_token"]
     with client_of(server, token) as own:
         mine = {"password": "third pass phrase", "current": "second pass phrase"}
         assert own.put(f"{where}/password", json=mine).json() == {"changed": True}
         assert own.get("/api/auth/me").status_code == 401
     assert admin.patch(where, json={"disabled": True}).json()["disabled"]
     sign["password"] = "third pass phrase"
-    assert httpx.post(f"{server.url}/api/auth/login", json=sign, timeout=20).status_code == 401
+    assert httpx.post(f"{server.url}/api/auth/login", json=sign, timeout=TIME_LIMIT).status_code == 401
     assert admin.delete(where).status_code == 200
     assert admin.get(where).status_code == 404
     said = server.log() + admin.get("/api/audit").text

@@ -15,7 +15,7 @@ import httpx
 import pytest
 
 from nanny_ops.client import Client
-from tests.integration.control.conftest import Agent, Server, enrol_by, make_server, sign_in
+from tests.integration.control.conftest import ANSWER, Agent, Server, enrol_by, make_server, sign_in
 from tests.integration.control.listener import Event, Listener, deliver, order
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
@@ -38,13 +38,13 @@ class Reader:
     def open(self, last_id: str = "", receive_buffer: int = 0) -> Listener:
         return Listener(self.server, self.token, last_id, receive_buffer, self.path)
 
-    def rest(self, last_id: str = "", seconds: float = 20) -> list[Event]:
+    def rest(self, last_id: str = "", seconds: float = ANSWER) -> list[Event]:
         """Return all events behind an id, up to the end."""
         with self.open(last_id) as stream:
             return list(until_end(stream, seconds))
 
 
-def until_end(stream: Listener, seconds: float = 20) -> Iterator[Event]:
+def until_end(stream: Listener, seconds: float = ANSWER) -> Iterator[Event]:
     while True:
         event = stream.next(seconds)
         yield event
@@ -222,7 +222,7 @@ def test_a_revoked_token_ends_its_stream(server: Server, enrol: Enrol, operator:
     with Listener(server, issued["token"], path=f"/api/patches/{placed}/stream") as stream:
         assert stream.next().data["status"] == "pending"
         operator.post(f"/api/tokens/{issued['id']}/revoke").raise_for_status()
-        last = stream.next(15)
+        last = stream.next()
         assert (last.name, last.id) == ("closed", "")
         with pytest.raises(EOFError):
             stream.next()
@@ -307,10 +307,10 @@ def test_ctrl_c_stops_watching_without_cancelling_the_order(
         try:
             until(lambda: b"Setting up bash" in (tmp_path / "said").read_bytes())
             left.send_signal(signal.SIGINT)
-            assert left.wait(30) == 130
+            assert left.wait(TIME_LIMIT) == 130
         finally:
             left.kill()
-            left.wait(10)
+            left.wait(TIME_LIMIT)
     assert f"nanny-ops patch cancel {placed}" in (tmp_path / "said").read_text()
     assert operator.get(f"/api/patches/{placed}").json()["status"] == "running"
     deliver(agent, placed, b"Setting up bash (5.2) ...\n", report={"steps": STEPS}).raise_for_status()

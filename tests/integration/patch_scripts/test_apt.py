@@ -6,7 +6,6 @@ import re
 import shutil
 import signal
 import threading
-import time
 from pathlib import Path
 
 import pytest
@@ -18,6 +17,7 @@ from nanny_ops.protocol.logic.package_list import parse
 from nanny_ops.protocol.patch_report import Interrupted, LockHolder
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for
+from tests.support.waiting import until
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "apt"
 WHOLE = assembled("apt.sh")
@@ -657,8 +657,7 @@ def test_sigterm_still_lists_the_changed_packages(apt):
     apt.set("status-after", STATUS.replace("5.2-1", "5.2-2"))
 
     def end() -> None:
-        while not (apt.state / "pid").exists() or not apt.get("pid"):
-            time.sleep(0.02)
+        until(lambda: (apt.state / "pid").exists() and apt.get("pid"))
         os.kill(int(apt.get("pid")), signal.SIGTERM)
 
     watcher = threading.Thread(target=end)

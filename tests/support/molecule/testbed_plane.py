@@ -14,6 +14,7 @@ import trustme
 
 from nanny_ops.lab.child_process import Child, nursery
 from nanny_ops.lab.isolation import isolated
+from tests.support.processes import TIME_LIMIT
 
 EMAIL = "admin@example.com"
 #: What the token of a testbed may do: everything that the collection asks for.
@@ -77,7 +78,7 @@ def _certify(home: Path, address: str) -> Path:
 def _token(url: str, ca_file: Path, password: str) -> str:
     """Return the secret of a token that the administrator makes."""
     verify = ssl.create_default_context(cafile=str(ca_file))
-    with httpx.Client(base_url=url, verify=verify, timeout=30) as http:
+    with httpx.Client(base_url=url, verify=verify, timeout=TIME_LIMIT) as http:
         answer = http.post("/api/auth/login", json={"email": EMAIL, "password": password}).raise_for_status().json()
         headers = {"Authorization": f"Bearer {answer['access_token']}"}
         body = {"name": "testbed", "scopes": list(SCOPES)}

@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.support.waiting import until_async
+
 
 def test_lines_become_events(source: ModuleType) -> None:
     lines = source.EventParser()
@@ -73,7 +75,7 @@ def test_the_number_is_kept_when_the_engine_has_stored_the_event(source: ModuleT
         await stored.put(event)
         await handing
         assert not position.path.exists()
-        await asyncio.sleep(0.05)
+        await until_async(position.path.exists)
         return before, position.path.read_text().strip(), event
 
     before, after, event = asyncio.run(told())

@@ -18,6 +18,7 @@ from nanny_ops.errors import DiskFull, HelperAway, MachineError, SettingsError, 
 from nanny_ops.helper.server import AllowedUser, Peer, Server, find_allowed_user, inherited_listener, peer_of
 from nanny_ops.machine.interface.frame import HEAD, VERB_CAP, read_reply, write_verb
 from nanny_ops.machine.interface.verbs import GetJob, JobPhase, JobState
+from tests.support.processes import TIME_LIMIT
 
 ASK = write_verb(GetJob(job_id="a"))
 STATE = JobState(job_id="a", phase=JobPhase.ABSENT)
@@ -48,7 +49,7 @@ def heard(connection: socket.socket) -> bytes:
     """Return what came back, up to an end that may say that our own bytes were not all read."""
     found = b""
     with connection:
-        connection.settimeout(20)
+        connection.settimeout(TIME_LIMIT)
         with contextlib.suppress(ConnectionResetError):
             while piece := connection.recv(65536):
                 found += piece

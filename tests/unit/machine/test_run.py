@@ -112,7 +112,7 @@ def test_a_child_gets_its_grace_even_when_the_leader_dies_at_once(note):
 
 def test_a_grandchild_that_holds_the_pipe_does_not_hold_us(tmp_path):
     note = tmp_path / "pid"
-    done = run(["sh", "-c", f"sleep 60 & echo $! > {note}; echo started"], timeout=30)
+    done = run(["sh", "-c", f"sleep 900 & echo $! > {note}; echo started"], timeout=TIME_LIMIT)
     assert done.stdout == b"started\n"
     assert done.exit_code == 0
     assert not done.timed_out

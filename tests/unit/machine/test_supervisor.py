@@ -25,6 +25,7 @@ from nanny_ops.machine.system.shebang import Interpreter
 from nanny_ops.machine.targets.script_run import HALT_TRIES, Cancel
 from nanny_ops.machine.targets.target import Call, choose, folder
 from nanny_ops.protocol.signature import encode, script_message
+from tests.support.waiting import until
 from tests.unit.machine.fake_pct import FakePct
 
 pytestmark = pytest.mark.process
@@ -121,8 +122,7 @@ def test_cancel_reaches_the_script(tmp_path, pct, vmid):
     order = make(tmp_path, "")
 
     def cancel_once_begun():
-        while not (note.exists() and note.read_text().endswith("\n")):
-            time.sleep(0.02)
+        until(lambda: note.exists() and note.read_text().endswith("\n"))
         (tmp_path / "jobs" / order.job_id / "cancel").touch()
 
     watcher = threading.Thread(target=cancel_once_begun)

@@ -8,6 +8,7 @@ from nanny_ops.lab.pve.state.guest_agent import OUTPUT_CAP, Ended, InMemory, Pro
 from nanny_ops.machine.run import run
 from tests.integration.conformance.rig import Rig
 from tests.integration.conformance.scenes import Asked, Scenes
+from tests.support.processes import TIME_LIMIT
 
 SCENES = Scenes()
 SYSTEM = {"id": "rig", "name": "Rig Linux", "pretty-name": "Rig Linux 1", "version": "1", "version-id": "1"}
@@ -20,7 +21,7 @@ class OnThisHost(InMemory):
         return shutil.which(program) is not None
 
     def run(self, guest: Guest, argv: Sequence[str], stdin: bytes) -> Ended:
-        done = run(argv, timeout=30, stdin=stdin, cap=OUTPUT_CAP)
+        done = run(argv, timeout=TIME_LIMIT, stdin=stdin, cap=OUTPUT_CAP)
         hangs = done.stdout_truncated or done.exit_code is None
         return Ended(None if hangs else done.exit_code, done.stdout, done.stderr)
 

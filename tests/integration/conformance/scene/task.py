@@ -3,13 +3,14 @@
 import json
 import re
 import threading
-import time
 from urllib.parse import quote
 
 from nanny_ops.lab.pve.server import Request
 from nanny_ops.lab.pve.state.task import FastPace, RealisticPace, Task
 from tests.integration.conformance.rig import NOW, SECRET, Rig
 from tests.integration.conformance.scenes import Asked, Scenes
+from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 SCENES = Scenes()
 ROOT, TOKEN = "root@pam", "root@pam!rig"
@@ -85,10 +86,7 @@ def _running_backup(rig: Rig, asked: Asked) -> Task:
     rig.api.tasks.pace = RealisticPace()
     rig.api.tasks.conduct = lambda work: threading.Thread(target=work, daemon=True).start()
     task = _backup(rig, asked)
-    deadline = time.monotonic() + 10
-    while not any("first sync" in line for line in task.log()):
-        assert time.monotonic() < deadline
-        time.sleep(0.005)
+    until(lambda: any("first sync" in line for line in task.log()))
     return task
 
 
@@ -104,5 +102,5 @@ def a_backup_goes_on(rig: Rig, asked: Asked) -> None:
 def a_backup_was_aborted(rig: Rig, asked: Asked) -> None:
     task = _running_backup(rig, asked)
     task.interrupted.set()
-    assert task.ended.wait(10)
+    assert task.ended.wait(TIME_LIMIT)
     rig.api.tasks.pace = FastPace()

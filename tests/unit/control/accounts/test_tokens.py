@@ -30,6 +30,7 @@ from nanny_ops.protocol.agents.enrollment import RegisterWithToken, TokenAnswer
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.token import EnrollmentTokenRequest, TokenIssued, TokenRequest
 from tests.support.busy_writer import busy_writer
+from tests.support.processes import TIME_LIMIT
 
 RING = Keyring(b"k" * 32)
 PEER = "192.0.2.9"
@@ -205,7 +206,7 @@ async def test_the_use_of_an_agents_token_is_noted_without_waiting_for_a_write(
         database, who, now, kind="agent", agent_id=enrol(database, fleet(database, who, now).token, now).agent_id
     )
     await Sessions(RING, database).resolve(made.token, now)
-    async with asyncio.timeout(50):
+    async with asyncio.timeout(TIME_LIMIT):
         async with busy_writer(database):
             await Sessions(RING, database).resolve(made.token, later)
         while (await database.read(lambda tx: token_store.by_hash(tx, digest(made.token)))).last_used_at != later:

@@ -9,6 +9,7 @@ import pytest
 
 from nanny_ops.control.db.copy import check_sqlite, copy_sqlite, postgres_environ
 from nanny_ops.errors import SettingsError
+from tests.support.processes import TIME_LIMIT
 
 
 def test_copy_during_a_write_contains_only_committed_data(tmp_path: Path) -> None:
@@ -39,7 +40,7 @@ def test_a_copy_ends_and_is_consistent_while_another_process_commits_all_the_tim
     enough, copied = threading.Event(), threading.Event()
 
     def write() -> None:
-        with closing(sqlite3.connect(source, isolation_level=None, timeout=30)) as connection:
+        with closing(sqlite3.connect(source, isolation_level=None, timeout=TIME_LIMIT)) as connection:
             connection.execute("PRAGMA synchronous=OFF")
             while not enough.is_set():
                 connection.executescript("BEGIN; UPDATE first SET number = number + 1; "
@@ -52,7 +53,7 @@ def test_a_copy_ends_and_is_consistent_while_another_process_commits_all_the_tim
     threads = [threading.Thread(target=one) for one in (write, copy)]
     for thread in threads:
         thread.start()
-    ended = copied.wait(20)
+    ended = copied.wait(TIME_LIMIT)
     enough.set()
     for thread in threads:
         thread.join()

@@ -18,6 +18,7 @@ from nanny_ops.errors import ModelFailed
 from nanny_ops.protocol.investigation import ChatMessage
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.fakes.model import ModelServer, serve_model
+from tests.support.waiting import until_async
 from tests.unit.control.documents.test_corpus import ADMIN, TEAM
 
 ANSWER = '{"cause": "error: the backup failed"}'
@@ -71,8 +72,7 @@ async def test_failed_invalid_and_truncated_answers_are_not_stored(cache: ModelC
 async def test_a_waiter_takes_over_from_a_cancelled_request(cache: ModelCache, model: ModelServer) -> None:
     with model.gate:
         first = asyncio.create_task(ask(cache))
-        while not model.requests:
-            await asyncio.sleep(0.01)
+        await until_async(lambda: model.requests)
         second = asyncio.create_task(ask(cache))
         await asyncio.sleep(0.05)
         first.cancel()

@@ -6,6 +6,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.settings import Settings
+from tests.support.waiting import until_async
 from tests.unit.control.notifications.conftest import Site
 
 
@@ -19,8 +20,7 @@ async def test_two_control_planes_send_each_event_once_and_in_order(site: Site) 
     notifiers = [Notifier(database, Bus(), lambda: site.now, Settings()) for database in (site.database, second)]
     for notifier in notifiers:
         notifier.start()
-    while len(site.hook.posts) < len(nodes):
-        await asyncio.sleep(0.05)
+    await until_async(lambda: len(site.hook.posts) >= len(nodes))
     await asyncio.gather(*(notifier.stop() for notifier in notifiers))
     second.close()
     assert [message["data"]["object"] for message in site.hook.accepted] == nodes

@@ -10,6 +10,7 @@ from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.fleet.own_address import AddressWatch
 from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.settings import Settings
+from tests.support.waiting import until_async
 from tests.unit.control.notifications.conftest import TEAM, Site
 
 PUBLIC, NEW = "192.0.2.50", "192.0.2.77"
@@ -47,8 +48,7 @@ async def test_links_in_messages_follow_a_move(site: Site, tmp_path: Path, addre
     site.emit("node.offline", "node/pve2")
     notifier = Notifier(site.database, Bus(), lambda: site.now, settings)
     notifier.start()
-    while not site.hook.posts:
-        await asyncio.sleep(0.05)
+    await until_async(lambda: site.hook.posts)
     await notifier.stop()
     linked = NEW if addresses == [PUBLIC, NEW] and site.database.sqlite else PUBLIC
     assert f"https://{linked}:8443/console" in str(site.hook.accepted)

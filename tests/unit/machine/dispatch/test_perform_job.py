@@ -1,7 +1,6 @@
 """The verbs about jobs reach their hands; their course is proved beside the jobs themselves."""
 
 import fcntl
-import time
 from pathlib import Path
 from typing import get_args
 
@@ -22,6 +21,7 @@ from nanny_ops.machine.interface.verbs import (
 from nanny_ops.machine.launch import repair_decision
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
+from tests.support.waiting import until
 
 
 def test_no_verb_is_forgotten() -> None:
@@ -70,11 +70,9 @@ def test_only_the_first_decision_on_the_open_wait_reaches_a_job(tmp_path: Path) 
 def test_reboot_of_an_invalid_vm_target_is_refused_before_it_starts(tmp_path: Path) -> None:
     """By a real supervisor: it ends before anything is begun."""
     job = RebootJob(job_id="r", guest="qemu", vmid=999_999_999, reason="", timeout_seconds=60)
-    state, ends = perform_job(StartJob(job=job), jobs_dir=tmp_path / "jobs"), time.monotonic() + 60
-    while state.phase is not JobPhase.DONE:
-        assert time.monotonic() < ends, state
-        time.sleep(0.05)
-        state = perform_job(GetJob(job_id="r"), jobs_dir=tmp_path / "jobs")
+    perform_job(StartJob(job=job), jobs_dir=tmp_path / "jobs")
+    until(lambda: perform_job(GetJob(job_id="r"), jobs_dir=tmp_path / "jobs").phase is JobPhase.DONE)
+    state = perform_job(GetJob(job_id="r"), jobs_dir=tmp_path / "jobs")
     assert state.result is not None
     assert "no virtual machine" in state.result.reason
     assert not (tmp_path / "jobs" / "r" / "started").exists()

@@ -9,7 +9,6 @@ import shutil
 import signal
 import sys
 import threading
-import time
 from dataclasses import replace
 from pathlib import Path
 
@@ -41,7 +40,7 @@ def make(script: bytes = LIST, **more) -> ScriptJob:
         "script": body,
         "sha256": hashlib.sha256(body).hexdigest(),
         "argv": [],
-        "timeout_seconds": 60,
+        "timeout_seconds": 900,
         "dry_run": False,
         "output_cap": 1 << 20,
     }
@@ -155,12 +154,12 @@ def test_the_agents_death_is_survived(tmp_path):
 
 def test_a_killed_supervisor_leaves_a_lost_job_that_is_never_rerun(tmp_path):
     count = tmp_path / "count"
-    order = make(f"echo $$ >>{count}; exec sleep 60\n".encode())
+    order = make(f"echo $$ >>{count}; exec sleep 900\n".encode())
     jobs.start(tmp_path / "jobs", order)
     script = int(wait_file(count))
     (supervisor,) = supervisors(tmp_path / "jobs" / "op-1")
     os.kill(supervisor, signal.SIGKILL)
-    time.sleep(0.2)
+    until(lambda: not supervisors(tmp_path / "jobs" / "op-1"))
     assert jobs.get_state(tmp_path / "jobs", "op-1").phase is JobPhase.RUNNING, "its script still works on the target"
     assert jobs.start(tmp_path / "jobs", order).phase is JobPhase.RUNNING
     assert jobs.delete(tmp_path / "jobs", "op-1").phase is JobPhase.RUNNING
@@ -179,18 +178,15 @@ def test_a_cancel_reaches_a_script_that_has_lost_its_supervisor(tmp_path, monkey
     monkeypatch.setenv("PATH", pct.environ["PATH"])
     note = tmp_path / "note"
     job_id = f"orphan-{tmp_path.name}"
-    order = make(f"echo $$ >{note}; exec sleep 60\n".encode(), job_id=job_id, vmid=vmid)
+    order = make(f"echo $$ >{note}; exec sleep 900\n".encode(), job_id=job_id, vmid=vmid)
     jobs.start(tmp_path / "jobs", order)
     script = int(wait_file(note))
     (supervisor,) = supervisors(tmp_path / "jobs" / job_id)
     os.kill(supervisor, signal.SIGKILL)
-    time.sleep(0.2)
+    until(lambda: not supervisors(tmp_path / "jobs" / job_id))
     assert jobs.get_state(tmp_path / "jobs", job_id).phase is JobPhase.RUNNING
     jobs.cancel(tmp_path / "jobs", job_id)
-    end = time.monotonic() + 60
-    while jobs.get_state(tmp_path / "jobs", job_id).phase is JobPhase.RUNNING:
-        assert time.monotonic() < end
-        time.sleep(0.1)
+    until(lambda: jobs.get_state(tmp_path / "jobs", job_id).phase is not JobPhase.RUNNING)
     assert jobs.get_state(tmp_path / "jobs", job_id).phase is JobPhase.LOST
     stat = Path(f"/proc/{script}/stat")
     assert not stat.exists() or b") Z" in stat.read_bytes()
@@ -239,7 +235,7 @@ def test_programs_do_not_inherit_the_lock(tmp_path):
 
 def test_cancel_ends_the_script_and_its_children(tmp_path):
     pid = tmp_path / "pid"
-    jobs.start(tmp_path / "jobs", make(f"sleep 60 & echo $! >{pid}; wait\n".encode()))
+    jobs.start(tmp_path / "jobs", make(f"sleep 900 & echo $! >{pid}; wait\n".encode()))
     child = int(wait_file(pid))
     jobs.cancel(tmp_path / "jobs", "op-1")
     state = wait_for(tmp_path / "jobs", JobPhase.DONE)

@@ -20,6 +20,7 @@ from nanny_ops.machine.launch.launcher import (
     unit_argv,
     unsandboxed_argv,
 )
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.fixture
@@ -118,7 +119,7 @@ def test_a_supervisor_in_a_unit_says_that_it_is_ready(tmp_path: Path) -> None:
     (tmp_path / "op-1" / "cancel").touch()
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ear:
         ear.bind(environ["NOTIFY_SOCKET"])
-        ear.settimeout(5)
+        ear.settimeout(TIME_LIMIT)
         assert supervisor.main(["", str(tmp_path / "op-1"), "", "--in-unit"], environ) == 0
         assert ear.recv(100) == b"READY=1"
     assert environ == {}

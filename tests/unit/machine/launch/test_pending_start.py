@@ -18,6 +18,7 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets import target_lock
 from tests.fakes.guest_node import GuestNode
 from tests.fakes.pvesh import Programs
+from tests.support.waiting import until
 from tests.unit.machine.proxmox.recorded import Time
 
 pytestmark = pytest.mark.process
@@ -158,7 +159,4 @@ def test_starter_process_runs_detached_and_exits_by_itself(tmp_path: Path, monke
     long_ago = time.time() - guest_starter.SHUTDOWN_GRACE - 1
     pending_start.add(folder, PendingStart(vmid=101, kind="lxc", order_id="r-1", since=long_ago))
     assert pending_start.resume(folder) == ""
-    ends = time.monotonic() + 60
-    while pending_start.list_pending(folder):
-        assert time.monotonic() < ends
-        time.sleep(0.05)
+    until(lambda: not pending_start.list_pending(folder))

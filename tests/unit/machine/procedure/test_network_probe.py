@@ -10,6 +10,7 @@ import pytest
 from nanny_ops.diagnosis.page_flaws import flaw_of
 from nanny_ops.machine.procedure import network_probe
 from nanny_ops.machine.procedure.network_probe import NetworkCheck
+from tests.support.processes import TIME_LIMIT
 
 PAGE = b"HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 5\r\n\r\nhello"
 
@@ -25,7 +26,7 @@ def port() -> Iterator[int]:
             except OSError:
                 return
             with connection:
-                connection.settimeout(0.2)
+                connection.settimeout(TIME_LIMIT)
                 try:
                     if connection.recv(1000):
                         connection.sendall(PAGE)
@@ -40,14 +41,14 @@ def port() -> Iterator[int]:
 
 
 def test_a_port_takes_connections(port: int) -> None:
-    assert network_probe.check_port("127.0.0.1", port, 5) == ""
+    assert network_probe.check_port("127.0.0.1", port, TIME_LIMIT) == ""
 
 
 @pytest.mark.parametrize(
     ("status", "contains", "well"), [(200, "ell", True), (0, "", True), (404, "", False), (200, "bye", False)]
 )
 def test_check_page_matches_status_and_content(port: int, status: int, contains: str, well: bool) -> None:
-    problem, page, _ = network_probe.check_page(f"http://127.0.0.1:{port}/x", status, 5, contains)
+    problem, page, _ = network_probe.check_page(f"http://127.0.0.1:{port}/x", status, TIME_LIMIT, contains)
     assert (problem == "", page) == (well, f"page http://127.0.0.1:{port}/x 200,text/plain - -")
 
 

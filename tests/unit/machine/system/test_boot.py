@@ -2,11 +2,11 @@
 
 import signal
 import subprocess
-import time
 from pathlib import Path
 
 from nanny_ops.machine.run import signal_session
 from nanny_ops.machine.system.boot import find_live_session, get_start_ticks, identity, mark_session
+from tests.support.waiting import until
 
 
 def root(tmp_path: Path, ticks: str) -> Path:
@@ -33,19 +33,15 @@ def test_boot_identity_and_start_ticks_are_empty_without_proc_files(tmp_path: Pa
 def test_a_session_lives_as_long_as_one_of_its_processes(tmp_path):
     note = tmp_path / "note"
     with subprocess.Popen(
-        ["sh", "-c", f"sleep 60 & echo x >{note}; read line"], stdin=-1, start_new_session=True
+        ["sh", "-c", f"sleep 900 & echo x >{note}; read line"], stdin=-1, start_new_session=True
     ) as one:
-        while not note.exists():
-            time.sleep(0.02)
+        until(note.exists)
         text = mark_session(one.pid)
         assert find_live_session(text) == one.pid
         one.communicate(b"\n")
         assert find_live_session(text) == one.pid
         signal_session(one.pid, signal.SIGKILL)
-        end = time.monotonic() + 60
-        while find_live_session(text) is not None:
-            assert time.monotonic() < end
-            time.sleep(0.02)
+        until(lambda: find_live_session(text) is None)
 
 
 def test_session_does_not_match_after_pid_reuse_or_a_reboot():

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.system.readiness import READY, notify, watchdog
+from tests.support.processes import TIME_LIMIT
 
 
 @pytest.mark.parametrize("kind", ["path", "abstract"])
@@ -14,7 +15,7 @@ def test_notify_sends_ready_over_path_and_abstract_sockets(tmp_path: Path, kind:
     address = str(tmp_path / "s") if kind == "path" else f"@nanny-{secrets.token_hex(8)}"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ear:
         ear.bind(address.replace("@", "\0", 1) if kind == "abstract" else address)
-        ear.settimeout(5)
+        ear.settimeout(TIME_LIMIT)
         assert notify(READY, {"NOTIFY_SOCKET": address})
         assert ear.recv(100) == b"READY=1"
 

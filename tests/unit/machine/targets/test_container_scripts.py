@@ -10,6 +10,7 @@ import pytest
 
 from nanny_ops.machine.run import run, session_members
 from nanny_ops.machine.targets import container_scripts
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.process
 TOOLS = ("sh", "cat", "mkfifo", "setsid", "sha256sum", "sleep", "timeout", "rm", "mkdir", "env", "touch")
@@ -125,9 +126,7 @@ def test_halt_ends_the_session_but_not_its_services(path, folder):
     ]
     outer = 'PATH=$1; shift; "$@" >"$OUT" 2>&1 &'
     run(["/bin/sh", "-c", outer, "sh", path, *launcher, "sh", "-c", body], timeout=60, env={"OUT": str(folder / "log")})
-    end = time.monotonic() + 60
-    while not (child.exists() and child.read_text().strip()) and time.monotonic() < end:
-        time.sleep(0.05)
+    until(lambda: child.exists() and child.read_text().strip())
     leader = int((folder / "pid").read_text().split()[0])
     assert int(child.read_text()) in session_members(leader)
     assert sh(path, container_scripts.HALT, "sh", str(folder)).exit_code == 0

@@ -2,7 +2,6 @@
 
 import hashlib
 import threading
-import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,8 @@ from nanny_ops.machine.system.shebang import Interpreter
 from nanny_ops.machine.targets.script_run import RunResult, ScriptRun, evaluate
 from nanny_ops.machine.targets.target import Call, Problem, RunState, choose
 from nanny_ops.protocol.operation import Outcome
+from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 from tests.unit.machine.fake_pct import FakePct
 
 pytestmark = pytest.mark.process
@@ -35,7 +36,7 @@ def call(folder: Path, body: str) -> Call:
         sha256=hashlib.sha256(script.read_bytes()).hexdigest(),
         interpreter=Interpreter("/bin/sh"),
         arguments=[],
-        timeout=30,
+        timeout=TIME_LIMIT,
     )
 
 
@@ -61,9 +62,7 @@ def test_script_survives_the_death_of_its_exec_client(tmp_path: Path, pct: FakeP
 
 
 def _kill_once_said(leaders: list[int], stdout: Path) -> None:
-    end = time.monotonic() + 60
-    while time.monotonic() < end and not (stdout.exists() and stdout.read_text()):
-        time.sleep(0.02)
+    until(lambda: stdout.exists() and stdout.read_text())
     signal_session(leaders[0], 9)  # type: ignore[arg-type]
 
 

@@ -25,6 +25,7 @@ from nanny_ops.cli.operator.server.serve import (
 from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
+from tests.support.processes import TIME_LIMIT
 from tests.support.saved_file import SAVES
 
 
@@ -49,7 +50,10 @@ def test_a_taken_port_is_named() -> None:
 
 
 def test_a_client_that_comes_during_the_start_is_not_refused() -> None:
-    with bind(Settings(port=0)) as listener, socket.create_connection(listener.getsockname(), timeout=10) as client:
+    with (
+        bind(Settings(port=0)) as listener,
+        socket.create_connection(listener.getsockname(), timeout=TIME_LIMIT) as client,
+    ):
         assert client.getpeername() == listener.getsockname()
 
 
@@ -130,7 +134,7 @@ def test_a_busy_loop_accepts_many_waiting_connections_in_each_round() -> None:
         servers = [await loop.create_server(protocol, sock=each) for each in acceptors(listener)]
         with ExitStack() as stack:
             for _ in range(waiting):
-                stack.enter_context(socket.create_connection(listener.getsockname(), timeout=10))
+                stack.enter_context(socket.create_connection(listener.getsockname(), timeout=TIME_LIMIT))
             rounds = 0
             while len(accepted) < waiting and rounds < waiting:
                 rounds += 1
