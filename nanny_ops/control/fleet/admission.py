@@ -12,11 +12,15 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.protocol.text.clock import EPOCH, SECOND
+from nanny_ops.protocol.token import ENROLLMENT_LIFETIME
 
 #: Seconds without a report (two readings) after which an agent counts as silent here.
 QUIET = 60
 #: How long after a token was made, or a node has appeared, an enrollment is expected; a join line lasts as long.
 EXPECTED = timedelta(hours=1)
+#: How long after it was made a token admits a listed node that has no agent: the default lifetime of a token.
+#: That takes nothing from another agent, so it may be longer than ``EXPECTED``.
+INVITED = ENROLLMENT_LIFETIME * SECOND
 #: How long after its enrollment an agent can replace another one.
 NEW = timedelta(days=1)
 
@@ -30,18 +34,18 @@ def may_replace(tx: Tx, agent: Agent, holder: Agent, now: datetime) -> bool:
         return False
     if not _used_token(agent):
         return True
-    invited_at = _invited_at(tx, agent)
+    invited_at = _invited_at(tx, agent, EXPECTED)
     return invited_at is not None and is_silent(holder, invited_at)
 
 
 def is_expected(tx: Tx, agent: Agent, cluster_pk: str, node: str, now: datetime) -> bool:
-    """Return whether a user, or the cluster itself, has just made way for this agent on a node that has none."""
+    """Return whether a user, or the cluster itself, has made way for this agent on a node that has none."""
     seats = inventory_store.reporters_on(tx, cluster_pk, node, agent.id)
     for former in agent_store.get_many(tx, [seat.agent_id for seat in seats]).values():
         if agent.created_at < (former.revoked_at or EPOCH) and not may_replace(tx, agent, former, now):
             return False  # the node still had its agent when this one was invited
     is_named = node.lower() == host_name(agent).lower()
-    if _invited_at(tx, agent) is not None:
+    if _invited_at(tx, agent, INVITED) is not None:
         return is_named or now - agent.created_at <= EXPECTED
     listed = proxmox_store.known_node(tx, cluster_pk, node)
     return is_named and (listed is None or agent.created_at <= listed.created_at + EXPECTED)
@@ -50,14 +54,14 @@ def is_expected(tx: Tx, agent: Agent, cluster_pk: str, node: str, now: datetime)
 def is_listed(tx: Tx, agent: Agent, cluster_pk: str, node: str) -> bool:
     """Return whether the cluster's accepted agents report a node.
 
-    Older agents name only some nodes, and a cluster may have no agent left; an invitation is then enough.
+    Older agents name only some nodes, and a cluster may have no agent left; a recent invitation is then enough.
     """
     names = inventory_store.node_names(tx, cluster_pk)
     if node in names:
         return True
     cluster = proxmox_store.cluster(tx, cluster_pk, [agent.team_id])
     has_room = cluster is not None and len(names) < cluster.nodes
-    return (has_room or not members(tx, agent.team_id, cluster_pk)) and _invited_at(tx, agent) is not None
+    return (has_room or not members(tx, agent.team_id, cluster_pk)) and _invited_at(tx, agent, EXPECTED) is not None
 
 
 def members(tx: Tx, team_id: str, cluster_pk: str) -> list[Agent]:
@@ -84,9 +88,9 @@ def _used_token(agent: Agent) -> bool:
     return (agent.enrolled_by or "").startswith("token-")
 
 
-def _invited_at(tx: Tx, agent: Agent) -> datetime | None:
-    """Return when a user allowed an agent or made its token; None for a token that was old when it was used."""
+def _invited_at(tx: Tx, agent: Agent, within: timedelta) -> datetime | None:
+    """Return when a user allowed an agent or made its token; None for a token that was used later than ``within``."""
     if not _used_token(agent):
         return agent.created_at
     made_at = token_store.created_at(tx, agent.enrolled_by or "")
-    return made_at if made_at is not None and agent.created_at - made_at <= EXPECTED else None
+    return made_at if made_at is not None and agent.created_at - made_at <= within else None

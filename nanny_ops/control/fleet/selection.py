@@ -9,6 +9,7 @@ from functools import cache
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
@@ -105,9 +106,9 @@ def choose(
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
         if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
-        reason = _skip_reason(candidate, wanted, start_stopped=start_stopped)
+        reason = _skip_reason(tx, candidate, wanted, start_stopped=start_stopped)
         if reason and reason[0] == "stopped" and candidate.place in rebooting():
-            reason = _skip_reason(candidate, wanted, start_stopped=True)
+            reason = _skip_reason(tx, candidate, wanted, start_stopped=True)
         if excludes and _matches_any(candidate, unwanted, excluded_ranges):
             reason = ("excluded", "It matches an exclusion.")
         if reason is None:
@@ -265,7 +266,7 @@ def _is_named(name: str, patterns: Collection[str]) -> bool:
     return any(fnmatchcase(name.lower(), pattern.lower()) for pattern in patterns)
 
 
-def _skip_reason(candidate: Candidate, wanted: Select, *, start_stopped: bool) -> tuple[SkipReason, str] | None:
+def _skip_reason(tx: Tx, candidate: Candidate, wanted: Select, *, start_stopped: bool) -> tuple[SkipReason, str] | None:
     guest = candidate.guest
     if guest is not None:
         if guest.gone_at is not None:
@@ -277,7 +278,7 @@ def _skip_reason(candidate: Candidate, wanted: Select, *, start_stopped: bool) -
         if guest.status != "running" and not start_stopped:
             return "stopped", f"It is {guest.status}; with start_stopped it is started for the order and stopped again."
     if candidate.agent is None:
-        return "no_agent", f"No agent runs on its node {candidate.node}."
+        return "no_agent", missing_agent.explain(tx, candidate.place[0], candidate.node)
     if wanted.updates in {"security", "any"} and candidate.pending is None:
         return "unknown_updates", "Nothing is known of its updates; start a dry run."
     return None

@@ -6,6 +6,8 @@ from typing import Any
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import missing_agent
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders import lifecycle, order_kind
 from nanny_ops.control.orders.store import relocation_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -48,8 +50,13 @@ def _follow(tx: Tx, order: StoredOrder, node: str, agent_id: str, now: datetime)
 
 
 def _lost(tx: Tx, order: StoredOrder, node: str, now: datetime) -> StoredOrder:
-    where = f"has moved to {node}, where no agent runs" if node else "is gone"
-    reason = f"The guest {where}; the order was not started."
+    scope = proxmox_store.cluster_of(tx, order.agent_id) or order.agent_id
+    if not node:
+        reason = "The guest is gone; the order was not started."
+    elif decision := missing_agent.awaited_decision(tx, scope, node):
+        reason = f"The guest is on {node}; the order was not started. {decision}"
+    else:
+        reason = f"The guest has moved to {node}, where no agent runs; the order was not started."
     return lifecycle.move(
         tx, order, Status.FAILED, now, outcome=Outcome.TARGET_LOST.value, reason=reason, asked_at=None
     )

@@ -19,6 +19,7 @@ from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.fleet.selection import Candidate, read_ahead
 from nanny_ops.control.fleet.store import proxmox_store, storage_store
 from nanny_ops.control.patching import (
@@ -269,7 +270,7 @@ class Forecast:
     def _draft(self, machine: Candidate) -> tuple[str, str]:
         """Return the script of a target, or why it gets no order; only one of a node's like containers is drafted."""
         if (agent := machine.agent) is None:
-            return "", f"No agent runs on its node {machine.node}."
+            return "", missing_agent.explain(self._tx, machine.place[0], machine.node)
         rules, guest = self._policy(agent), machine.guest
         like = (
             guest

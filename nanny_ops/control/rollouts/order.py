@@ -7,6 +7,7 @@ from typing import Any
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.capability import APPROVED_PLANS, supports
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -28,7 +29,7 @@ def draft(
 ) -> StoredOrder:
     """Return the order for a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
     if (agent := machine.agent) is None:
-        raise Conflict(f"No agent runs on its node {machine.node}.")
+        raise Conflict(missing_agent.explain(tx, machine.place[0], machine.node))
     if request.approvers and not supports(agent, APPROVED_PLANS):
         raise Conflict(f"The agent on {agent.hostname} cannot be limited to an approved plan; replace it.")
     person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})

@@ -55,6 +55,12 @@ def involving(tx: Tx, agent_id: str) -> list[Claim]:
     return [Claim(**row._mapping) for row in tx.connection.execute(select(rows).where(condition))]
 
 
+def unproven_in(tx: Tx, cluster_pk: str) -> list[Claim]:
+    """Return the claims on a cluster's nodes without an agent that wait for a user."""
+    query = select(rows).where(rows.c.holder_id == cluster_pk, rows.c.state == "unproven")
+    return [Claim(**row._mapping) for row in tx.connection.execute(query)]
+
+
 def undecided(tx: Tx) -> list[Claim]:
     """Return the claims of all teams that time or a report may still change."""
     query = select(rows).where(rows.c.state.in_(("waiting", "granted", "unlisted")))

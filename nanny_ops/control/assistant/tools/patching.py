@@ -19,6 +19,7 @@ from nanny_ops.control.assistant.price_list import PriceList
 from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
 from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, join_first, listed, refs
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
+from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.patching import batches, preview
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
@@ -103,7 +104,7 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
     for target, packages in pending.items():
         scanned, wanted = is_scanned(view, target), any(item.security or not args.security_only for item in packages)
         if not (target.is_up and target.agent):
-            reason = "no agent on its node" if target.is_up else target.status
+            reason = _why_no_agent(view, target) if target.is_up else target.status
             proposal.left_out += [f"{target.ref} ({reason})"] if wanted or not scanned else []
         elif not scanned:
             proposal.unscanned.append(target)
@@ -119,6 +120,11 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
         only = sorted({item.name for target in targets for item in pending[target]}) if args.packages else []
         _add_plan(view, proposal, _request(targets, only, args), targets)
     return proposal
+
+
+def _why_no_agent(view: FleetView, target: Target) -> str:
+    decision = missing_agent.awaited_decision(view.tx, target.scope, target.node)
+    return decision.rstrip(".") or "no agent on its node"
 
 
 def _set_period(view: FleetView, proposal: _Proposal, start: datetime, due: list[Target]) -> None:

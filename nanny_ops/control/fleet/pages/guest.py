@@ -14,7 +14,7 @@ from nanny_ops.control.console.download import csv_file
 from nanny_ops.control.console.navigation import proxmox_url
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import fleet, guest_search, snapshot
+from nanny_ops.control.fleet import fleet, guest_search, missing_agent, snapshot
 from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
 from nanny_ops.control.fleet.store import proxmox_store
@@ -96,6 +96,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
 
     def read(tx: Tx) -> dict[str, Any]:
         row = fleet.measured(tx, person, "guest", guest_id)
+        stored = proxmox_store.guest(tx, guest_id, person.teams)
         events, _ = activity_event.page(tx, person, 200, 0, "guest", fleet.object_of(row), 0)
         return {
             "guest": fleet.guest(tx, person, guest_id, now),
@@ -104,7 +105,8 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
             "images": image_query.rows(tx, person.teams, now, guest_id),
             "usage": chart_pages.read(tx, row, period, now),
             "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
-            "proxmox_url": _proxmox_url(tx, proxmox_store.guest(tx, guest_id, person.teams)),
+            "proxmox_url": _proxmox_url(tx, stored),
+            "awaited_decision": missing_agent.awaited_decision(tx, stored.scope, stored.node) if stored else "",
             "events": [found for found in events if found["id"] == guest_id][:8],
         }
 

@@ -17,6 +17,7 @@ from nanny_ops.control.orders import relocation
 from nanny_ops.protocol.agents.enrollment import RegisterWithToken
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import stamp
+from tests.support import released_requests
 from tests.support.operator_client import EMAIL, PASSWORD, submit
 from tests.unit.control.fleet.site import Real, Site
 from tests.unit.control.patching.test_recovery import COMMON, RECORDS
@@ -88,7 +89,8 @@ class Cluster(Site):
         body = {"order": {"mode": "dry-run"}, "select": {"vmids": [vmid]}}
         batch = self.api.post("/api/patch-batches", json=body)
         orders = batch.json().get("targets", [])
-        assert len(orders) == 1 or "no agent" in batch.text.lower(), batch.text
+        skipped = [target["why"] for target in batch.json().get("skipped", [])]
+        assert len(orders) == 1 or skipped == ["no_agent"], batch.text
         return orders[0]["agent_id"] if orders else None
 
     def waits(self, agent_id: str) -> str:
@@ -134,6 +136,73 @@ def test_a_new_token_gives_neither_an_invented_node_nor_one_that_falls_silent_la
     assert home.places() == before
     (item,) = [one for one in home.api.get("/api/overview").json()["attention"] if stranger in one["detail"]]
     assert "gets no orders" in item["title"]
+
+
+def enrol_as_released(home: Cluster, node: str, seconds: int) -> str:
+    """Make a token of the default lifetime, and register an agent with it that much later, as 4420c80f does."""
+    token = released_requests.send(home.api, "enrollment-token add")["token"]
+    home.wait(seconds)
+    return released_requests.send(home.api, "register", token, hostname=node)["agent_id"]
+
+
+def patch_as_released(home: Cluster) -> dict[str, Any]:
+    """Order a patch of the guest on pve3 from the cluster's reporter, as 4420c80f does, and return it after a sweep."""
+    order = released_requests.send(home.api, "patch run", agent=home.ids["pve1"])
+    home.database.write_now(lambda tx: relocation.sweep(tx, home.now))
+    return home.api.get(f"/api/patches/{order['id']}").json()
+
+
+@pytest.mark.parametrize("seconds", [2 * HOUR, DAY - 60])
+def test_a_token_for_a_day_admits_a_listed_node_without_an_agent_all_day(home: Cluster, seconds: int) -> None:
+    third = enrol_as_released(home, "pve3", seconds)
+    home.tell(third, "pve3")
+    assert home.waits(third) == ""
+    order = patch_as_released(home)
+    assert order["status"] == "pending"
+    assert order["agent_id"] == third
+
+
+@pytest.mark.parametrize("node", ["pve1", "invented"])
+def test_after_its_first_hour_a_token_gives_neither_a_silent_node_nor_an_invented_one(home: Cluster, node: str) -> None:
+    home.dead = {"pve1"}
+    home.wait(180)
+    before = home.places()
+    stranger = enrol_as_released(home, node, 2 * HOUR)
+    for _ in range(2):
+        home.lie(stranger, node)
+        home.wait(180)
+    assert home.places() == before
+    assert f"agent revoke {stranger}" in home.waits(stranger)
+    home.dead = set()
+    home.live()
+    assert home.runner(901) == home.ids["pve1"]
+
+
+def test_a_refused_patch_names_the_agent_that_waits_to_be_confirmed(home: Cluster, console: TestClient) -> None:
+    home.wait(DAY)
+    late = home.register("pve3", home.line)
+    home.tell(late, "pve3")
+    next_step = f"nanny-ops agent confirm {late}"
+    order = patch_as_released(home)
+    assert order["outcome"] == "target_lost"
+    assert next_step in order["reason"]
+    plan = home.api.post("/api/rollouts/plan", json={"policy": {"mode": "apply"}, "select": {"vmids": [901, 903]}})
+    [skipped] = plan.json()["skipped"]
+    assert skipped["why"] == "no_agent"
+    assert next_step in skipped["reason"]
+    assert next_step in home.api.post("/api/tools/patch_targets", json={"targets": ["903"]}).json()["summary"]
+    console.post("/console/sign-in", data={"email": EMAIL, "password": PASSWORD})  # its session has expired
+    assert next_step in console.get(f"/console/guests/{home.stored()[903].id}").text
+
+
+def test_a_refused_patch_recommends_none_of_several_agents_that_wait(home: Cluster) -> None:
+    home.wait(DAY)
+    rivals = [home.register("pve3", home.line) for _ in range(2)]
+    for rival in rivals:
+        home.tell(rival, "pve3")
+    reason = patch_as_released(home)["reason"]
+    assert "nanny-ops agent confirm ID" in reason
+    assert [rival for rival in rivals if rival in reason] == []
 
 
 def test_reports_of_single_objects_do_not_get_a_stranger_in(home: Cluster) -> None:

@@ -1,0 +1,26 @@
+"""Why no agent takes the orders for a node's guests: none runs there, or one waits for a user to confirm it."""
+
+from nanny_ops.control.agents.store import node_claim_store
+from nanny_ops.control.db.database import Tx
+
+
+def explain(tx: Tx, scope: str, node: str) -> str:
+    """Return why a guest on a node without an accepted agent gets no order."""
+    return awaited_decision(tx, scope, node) or f"No agent runs on its node {node}."
+
+
+def awaited_decision(tx: Tx, scope: str, node: str) -> str:
+    """Return which agent waits to be confirmed on a node of a cluster, and what to do; empty if none does."""
+    claims = tx.found(("unproven claims", scope), lambda: node_claim_store.unproven_in(tx, scope))
+    waiting = [claim.agent_id for claim in claims if claim.node == node]
+    if not waiting:
+        return ""
+    if len(waiting) > 1:  # at most one is the node's own, so naming any could get a stranger confirmed
+        return (
+            f"Several agents report {node} and wait for a decision. Find yours in 'nanny-ops agent list',"
+            " run 'nanny-ops agent confirm ID' for it, and revoke the others."
+        )
+    return (
+        f"The agent that reports {node} waits for a decision."
+        f" If it is yours, run 'nanny-ops agent confirm {waiting[0]}'; otherwise revoke it."
+    )
