@@ -44,8 +44,12 @@ if TYPE_CHECKING:
 
 pytest_plugins = ["tests.spec.plugin", "tests.support.failure_list", "tests.support.stopwatch", "tests.support.tiers"]
 
-# No test may depend on how busy the machine is.
-settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+#: Read here, since tests.support.tiers is a plugin, which pytest must be the first to import.
+FULL = os.environ.get("NANNY_TEST_FULL") == "true"
+# No test may depend on how busy the machine is, or on chance. Only `./run test full` explores new examples.
+settings.register_profile(
+    "unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=not FULL
+)
 settings.load_profile("unhurried")
 
 #: The variables with which a person steers the tests.

@@ -23,6 +23,7 @@ from nanny_ops.protocol.text.clock import now, stamp
 from tests.e2e.agent_process import AgentProcess
 from tests.integration.control.conftest import ANSWER, PASSWORD, Server, email, make_server
 from tests.support import nginx, served_app
+from tests.support.ports import free_port
 from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
 from tests.support.waiting import until
@@ -62,7 +63,7 @@ class Balanced:
 @pytest.fixture(scope="module")
 def site(lab: Lab, postgres_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Balanced]:
     """Start both control planes at the same moment on an empty database."""
-    home, port = tmp_path_factory.mktemp("balanced"), nginx.free_port()
+    home, port = tmp_path_factory.mktemp("balanced"), free_port()
     env = nginx.certify(home) | {"NANNY_DATABASE_URL": emptied(postgres_url), "NANNY_SECRET_KEY": "k" * 64}
     env["NANNY_PUBLIC_URL"] = str(httpx.URL(EXAMPLE["public_url"]).copy_with(host="127.0.0.1", port=port))
     trust = nginx.Nginx(home, 0, 0).trust

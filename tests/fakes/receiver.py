@@ -4,7 +4,6 @@ import base64
 import email.policy
 import hmac
 import json
-import socket
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,6 +14,8 @@ from typing import Any
 
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult, Envelope, Session
+
+from tests.support.ports import free_port
 
 
 @dataclass(frozen=True)
@@ -83,9 +84,7 @@ class Mailbox:
 @contextmanager
 def serve_mail(login: tuple[str, str] | None = None) -> Iterator[Mailbox]:
     """Receive mail; with a user and a password, only after a sign-in."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+    port = free_port()
     mailbox = Mailbox(f"mailto://127.0.0.1:{port}?from=nanny@example.com&to=ops@example.com", port)
 
     def authenticate(*arguments: Any) -> AuthResult:

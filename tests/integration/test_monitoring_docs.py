@@ -2,7 +2,6 @@
 
 import re
 import shutil
-import socket
 import ssl
 import subprocess
 import sys
@@ -16,6 +15,7 @@ import pytest
 
 from tests.integration.control.conftest import enrol_by, make_server, sign_in
 from tests.integration.control.guide import CLUSTER, LXC
+from tests.support.ports import free_port
 from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
 from tests.support.waiting import until
@@ -77,8 +77,7 @@ def is_ready(client: httpx.Client) -> bool:
 
 @contextmanager
 def running(program: str, configuration: Path, *options: str) -> Iterator[httpx.Client]:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        address = f"127.0.0.1:{probe.getsockname()[1]}"
+    address = f"127.0.0.1:{free_port()}"
     argv = [program, f"--config.file={configuration}", f"--web.listen-address={address}", *options]
     with subprocess.Popen(argv) as process, httpx.Client(base_url=f"http://{address}", timeout=60) as client:
         try:

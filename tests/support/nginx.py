@@ -16,6 +16,7 @@ import pytest
 
 from nanny_ops.control.admin.certificate import issue, make_authority
 from nanny_ops.protocol.text.clock import now
+from tests.support.ports import free_port
 from tests.support.processes import TIME_LIMIT
 
 PROXY = Path(__file__).parents[2] / "packaging/control/nginx.conf"
@@ -45,12 +46,6 @@ class Nginx:
     @property
     def trust(self) -> ssl.SSLContext:
         return ssl.create_default_context(cafile=self.ca_file)
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        port: int = taken.getsockname()[1]
-        return port
 
 
 def certify(home: Path) -> dict[str, str]:

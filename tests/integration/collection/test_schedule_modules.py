@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED
+from nanny_ops.protocol.text.clock import now
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
 
@@ -15,6 +16,8 @@ FREEZE = (
     "END:VEVENT\r\nEND:VCALENDAR\r\n"
 )
 FAILS = {"ignore_errors": True}
+#: A month that is far away, so that no window of these tests is open while they run.
+MONTH = (now().month + 5) % 12 + 1
 
 
 @pytest.fixture
@@ -28,7 +31,7 @@ def host(server: Server, enrol: Callable[..., Agent]) -> dict[str, Any]:
 def test_window_and_schedule_modules_are_idempotent_and_pass_on_warnings(
     ansible: Ansible, host: dict[str, Any]
 ) -> None:
-    window: dict[str, Any] = {"name": "night", "cron": "0 2 1 1 *", "duration_seconds": 3600, "team": "default"}
+    window: dict[str, Any] = {"name": "night", "cron": f"0 2 1 {MONTH} *", "duration_seconds": 3600, "team": "default"}
     blackouts = {"dates": [{"start": "2031-12-24"}], "calendars": [{"content": FREEZE}]}
     schedule = {"name": "hosts", "window": "night", "mode": "apply", "reboot": "always", **host}
     more: dict[str, Any] = {"exclude": ["vim"], "rings": [{"percent": 10}], "paused_until": "2099-01-01T02:00+01:00"}
@@ -69,7 +72,7 @@ def test_window_and_schedule_modules_are_idempotent_and_pass_on_warnings(
 
 
 def test_one_task_creates_a_schedule_with_safe_defaults(ansible: Ansible, host: dict[str, Any]) -> None:
-    night = {"name": "weekly", "time": "*-01-01 02:00", **host}
+    night = {"name": "weekly", "time": f"*-{MONTH:02}-01 02:00", **host}
     run = ansible.play(
         [
             task("checked", "schedule", check=True, **night),

@@ -12,6 +12,7 @@ from playwright.sync_api import Browser, expect
 from tests.integration.control.conftest import PASSWORD, email, make_server
 from tests.support import nginx
 from tests.support.browser import PATIENCE
+from tests.support.ports import free_port
 from tests.support.tree import ROOT
 
 BLOCKS = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)
@@ -21,7 +22,7 @@ EXAMPLE = tomllib.loads(next(block for block in BLOCKS if "trusted_proxies" in b
 @pytest.fixture(params=["/", ""], ids=["the proxy removes the path", "the proxy keeps it"])
 def url(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
     """Yield the public URL; the control plane listens on loopback only."""
-    port = nginx.free_port()
+    port = free_port()
     public = httpx.URL(EXAMPLE["public_url"]).copy_with(host="127.0.0.1", port=port)
     settings = EXAMPLE | {"host": "127.0.0.1", "public_url": public}
     server = make_server(tmp_path / "data", **{f"NANNY_{key.upper()}": str(value) for key, value in settings.items()})
