@@ -231,7 +231,8 @@ def test_a_guest_without_snapshots_is_patched_after_a_backup(demo: Demo, page: P
     report = order["report"]
     assert (target["state"], report["protection"]["kind"]) == ("succeeded", "backup"), target
     assert {probe["name"] for probe in report["probes"]} == {"services"}
-    assert (order["backup_storage"], order["package_count"] > 0) == ("local", True)
+    assert order["backup_storage"] == "local"
+    assert order["package_count"] > 0
 
 
 def test_add_a_schedule_without_javascript(demo: Demo, open_console: OpenConsole) -> None:

@@ -45,7 +45,8 @@ async def test_an_assistant_investigates_through_the_official_mcp_client(site: S
         status = (await client.call_tool("investigation_status", {"targets": [str(site.post.vmid)]})).structured_content
     assert "/srv" in json.dumps(first["untrusted_data"]["verdict"]["causes"])
     listed, removal = step["untrusted_data"]["command_results"]
-    assert ("33554432" in listed["output"], removal["status"]) == (True, "refused")
+    assert "33554432" in listed["output"]
+    assert removal["status"] == "refused"
     assert status["figures"]["investigation_id"] == key
     assert "/srv" in json.dumps(status["figures"]["causes"][0]["evidence"])
     orders = site.rows("/api/investigations")

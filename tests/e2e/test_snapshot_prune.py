@@ -121,7 +121,9 @@ def test_snapshot_is_tracked_and_pruned_while_foreign_ones_stay(site: Site) -> N
     assert all(row["there"] for row in found.values())
 
     code, said = typed(site, "prune", "--keep", "1", "--dry-run")
-    assert (code, "Would go" in said, len(ours(site))) == (0, True, 2), said
+    assert code == 0, said
+    assert "Would go" in said, said
+    assert len(ours(site)) == 2, said
     code, said = typed(site, "prune", "--keep", "1", "--watch", "--json")
     assert code == 0, said
     [order] = json.loads(said)["orders"]
@@ -195,12 +197,14 @@ def test_prune_command_suggested_by_a_maintenance_plan_removes_the_snapshot(site
     guest = DrainGuest(vmid=site.post.vmid, kind="lxc", node=socket.gethostname(), running=True, disks=[disk])
     _, remedy = obstacle(guest, MaintenanceOptions(), standalone=False)
     code, said = typed(site, *remedy.split("'")[1].split()[2:])
-    assert (code, name in ours(site)) == (0, False), said
+    assert code == 0, said
+    assert name not in ours(site), said
 
 
 def test_a_patch_that_keeps_no_snapshot_leaves_none(site: Site) -> None:
     done = protected(site, snapshot_keep=0)
-    assert (done["outcome"], done["report"]["protection"]["name"] in ours(site)) == ("ok", False)
+    assert done["outcome"] == "ok"
+    assert done["report"]["protection"]["name"] not in ours(site)
 
 
 def test_a_guest_is_rolled_back_by_command_and_in_the_console(site: Site, open_console: OpenConsole) -> None:
@@ -211,10 +215,15 @@ def test_a_guest_is_rolled_back_by_command_and_in_the_console(site: Site, open_c
     lab.cluster.update(vmid, cores=64)
 
     code, said = typed(site, "rollback", str(vmid))
-    assert (code, newest in said, "lost for good" in said, "--yes" in said) == (2, True, True, True), said
+    assert code == 2, said
+    assert newest in said, said
+    assert "lost for good" in said, said
+    assert "--yes" in said, said
     lab.cluster.storages["fast"].kind = "zfspool"
     code, said = typed(site, "rollback", older, "--yes")
-    assert (code, "refused" in said, f"pct delsnapshot {vmid} {newest}" in said) == (1, True, True), said
+    assert code == 1, said
+    assert "refused" in said, said
+    assert f"pct delsnapshot {vmid} {newest}" in said, said
     assert (guest.conf["cores"], lab.power.read(guest).running) == (64, True)
     code, said = typed(site, "rollback", str(vmid), "--yes")
     assert (code, guest.conf["cores"], lab.power.read(guest).running) == (0, cores, True), said

@@ -122,7 +122,8 @@ def test_cached_plan_is_invalidated_by_any_input_change(guest: Guest) -> None:
     root.run("apt-mark auto nanny-demo-conf")
     assert guest.check("--autoremove") == without("tls"), "it is removed"
     root.write("/etc/machine-id", "0123456789abcdef0123456789abcdef\n")
-    assert (guest.check("--autoremove"), guest.simulations > 0) == (without("tls"), True)
+    assert guest.check("--autoremove") == without("tls")
+    assert guest.simulations > 0
     guest.publish(Deb("nanny-new", "1"), Deb("nanny-demo-lib", "3", depends="nanny-new"))
     assert (guest.check(), guest.simulations) == ([*without("tls", "conf"), "nanny-new"], 2)
     guest.publish(Deb("nanny-demo-lib", "4"))

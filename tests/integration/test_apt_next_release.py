@@ -101,7 +101,8 @@ def test_a_script_can_load_a_library_that_is_removed_already(guest: Guest) -> No
     guest.download()
     assert guest.run()[0] == 0, root.said
     gone, *rest = root.read("/root/seen").splitlines()
-    assert ("No such file" in gone, rest) == (True, [f"/usr/lib/{name}"])
+    assert "No such file" in gone
+    assert rest == [f"/usr/lib/{name}"]
     assert not (root.path / "usr/lib" / name).exists()
 
 
@@ -111,7 +112,9 @@ def test_debian_s_defaults_for_the_kernel_are_installed_unless_they_are_held_bac
     assert guest.run("--download-only", f"--exclude=other,{held or 'more'}")[0] == 0, guest.root.said
     code, changed, notes = guest.run("--no-refresh")
     is_told = any("linux-sysctl-defaults was installed" in text for text in notes.notes)
-    assert (code, "linux-sysctl-defaults" in changed, is_told) == (0, not held, not held)
+    assert code == 0
+    assert ("linux-sysctl-defaults" in changed) == (not held)
+    assert is_told == (not held)
 
 
 @pytest.mark.parametrize("held", ["nanny-demo-w*", "nanny-demo-conf"], ids=["upgraded", "removed"])
@@ -137,7 +140,9 @@ def test_a_package_that_fails_ends_the_installation_with_its_cause_and_the_chang
     guest.offer(Deb("nanny-demo-new", "1.1-1", scripts={"postinst": "#!/bin/sh\necho 'no such table' >&2; exit 1\n"}))
     guest.download()
     code, changed, notes = guest.run()
-    assert (code, "base-files" in changed, notes.ended) == (100, True, "")
+    assert code == 100
+    assert "base-files" in changed
+    assert notes.ended == ""
     assert "no such table" in guest.root.said
     assert [(one.name, one.line) for one in notes.failed] == [("nanny-demo-new", "no such table")]
     assert notes.interrupted is not None

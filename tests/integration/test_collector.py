@@ -127,7 +127,8 @@ def test_guest_agent_of_a_just_started_vm_is_queried_again(lab: Lab) -> None:
     told = next(one for one in values["qemu"] if one["vmid"] == machine.vmid)
     lines = {(one["section"], one["object"]): one["reason"] for one in values["facts"]}
     own = lines.get(("guest.agent", f"qemu/{machine.vmid}")) or lines["guest.agent", ""]
-    assert ("guest_agent" in told, "guest agent does not respond yet" in own) == (False, True)
+    assert "guest_agent" not in told
+    assert "guest agent does not respond yet" in own
     machine.behaviour.agent_after = 0
     agent.ahead += 300
     values = agent.cycle()

@@ -327,7 +327,8 @@ def test_an_order_goes_through_the_helper_to_its_result(helper: Helper, tmp_path
     assert asyncio.run(go("op-1"))["outcome"] == "nothing_to_do"
     helper.policy("modes = ['dry-run']\n")
     refused = asyncio.run(go("op-2"))
-    assert (refused["outcome"], "mode apply" in refused["reason"]) == ("refused", True)
+    assert refused["outcome"] == "refused"
+    assert "mode apply" in refused["reason"]
     assert (tmp_path / "runs").read_text() == "ran\n"
     assert list((helper.folder / "state" / "jobs").iterdir()) == []
     assert not (tmp_path / "unused").exists()

@@ -116,7 +116,8 @@ def test_network_checks_reach_only_hosts_in_use(lab: Lab) -> None:
         )
         server.kill()
     assert "status: NXDOMAIN" in local.output
-    assert ("unreachable" in used.output, other.status) == (True, "refused")
+    assert "unreachable" in used.output
+    assert other.status == "refused"
 
 
 def test_a_stopped_guest_is_examined_from_its_node_and_an_unknown_one_is_an_error(lab: Lab) -> None:

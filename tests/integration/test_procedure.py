@@ -134,7 +134,8 @@ def test_rollback_undoes_a_breaking_change_and_the_service_recovers(lab: Lab, jo
     assert result.outcome == "rolled_back", result
     assert "does not contain the expected text" in result.reason
     root = inside(lab, SNAP).rootfs
-    assert ((root / "srv/page").read_text(), (root / "srv/after").exists()) == ("one\n", False)
+    assert (root / "srv/page").read_text() == "one\n"
+    assert not (root / "srv/after").exists()
     report = result.report
     assert report is not None
     assert (report.rolled_back, report.found, report.left_in) == (True, "running", "running")
@@ -193,7 +194,8 @@ def test_a_rollback_under_high_availability_is_carried_out_once(
     result = go(job_dir, order(f"echo two >/srv/page; {LIST}", plan), FOR_HA)
     assert result.outcome == "rolled_back", result.reason
     assert tasks(lab, before).count("vzrollback") == 1
-    assert (lab.cluster.ha[f"ct:{SNAP}"].wanted, inside(lab, SNAP).pid() is None) == ("started", False)
+    assert lab.cluster.ha[f"ct:{SNAP}"].wanted == "started"
+    assert inside(lab, SNAP).pid() is not None
 
 
 @pytest.mark.rows("F5")

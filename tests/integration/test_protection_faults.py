@@ -115,7 +115,8 @@ def test_snapshot_fault_stops_require_mode_and_is_noted_in_prefer_mode(
     assert says in halted.value.problem.reason
     told = protection.get_protection(required)
     assert told is not None
-    assert (told.kind, says in told.why_not) == ("none", True)
+    assert told.kind == "none"
+    assert says in told.why_not
     preferred = context(tmp_path / "preferred", api, vmid, Plan(protect="prefer-snapshot"))
     with pytest.raises(Skip, match="without protection"):
         protection.protect(preferred)
@@ -146,7 +147,8 @@ def test_a_guest_that_may_be_busy_is_not_patched_even_if_protection_is_only_pref
     one = context(tmp_path, api, SNAP, Plan(protect="prefer-snapshot"))
     with pytest.raises(StepFailed) as halted:
         protection.protect(replace(one, pace=quick_pace(2000)))
-    assert (halted.value.problem.outcome, says in halted.value.problem.reason) == (Outcome.UNPROTECTED, True)
+    assert halted.value.problem.outcome == Outcome.UNPROTECTED
+    assert says in halted.value.problem.reason
     lab.faults.clear()
     lab.cluster.update(SNAP, lock=None)
     if (name := one.journal.facts.snapshot) in lab.cluster.guests[SNAP].snapshots:

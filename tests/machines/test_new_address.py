@@ -90,7 +90,8 @@ def test_a_new_lease_is_followed_announced_and_taken_over(tmp_path_factory: pyte
         )
         (mail,) = (mail for mail in mailbox.mails if "address changed" in mail["Subject"])
         text = mail.get_body(("plain",)).get_content()
-        assert (f"https://{new}:8443/console" in text, f"https://{former}:" in text) == (True, False)
+        assert f"https://{new}:8443/console" in text
+        assert f"https://{former}:" not in text
 
         assert f"Its address has changed to {new}" in node("nanny-ops-*/run install")
         assert f'url = "https://{new}:8443"' in node("cat /etc/nanny-ops/agent.toml")

@@ -187,7 +187,8 @@ def test_no_order_runs_content_of_its_own_under_the_strict_form(site: Site) -> N
         where, _, what = name.partition(".")
         if what in SCRIPTS:
             feature = "own-scripts-on-host" if where == "host" else "own-scripts"
-            assert (result["outcome"], f"'nanny-agent allow {feature}'" in result["reason"]) == ("refused", True), name
+            assert result["outcome"] == "refused", name
+            assert f"'nanny-agent allow {feature}'" in result["reason"], name
     for where in TARGETS:
         statuses = [item["status"] for item in results[f"{where}.command"]["command_results"]]
         assert statuses == ["exited", *["refused"] * (len(COMMANDS) - 1)]

@@ -267,7 +267,8 @@ def test_a_service_is_restarted_through_the_guest_agent(lab: Lab, machine: Syste
     path = str(lab.nodes[0].bin_dir)
     request = step("systemctl show steady -P MainPID", "systemctl show steady; systemctl cat steady", scope=VM)
     before, settings = run_step(request, path=path).command_results
-    assert ("ExecStart=" in settings.output, "hidden" in settings.output) == (True, False)
+    assert "ExecStart=" in settings.output
+    assert "hidden" not in settings.output
     order = RestartJob(job_id="a", vmid=VMID, guest="qemu", unit="steady", timeout_seconds=60)
     assert restart(tmp_path, order, path).reason == "steady was restarted."
     assert int(run_step(request, path=path).command_results[0].output) not in {0, int(before.output)}

@@ -95,9 +95,12 @@ def test_a_harmful_patch_is_caught_on_the_clone_and_the_original_is_left_as_it_w
     before = state(guest)
     code, said = patch(site)
     order = last_patch(site)
-    assert (code != 0, order["outcome"], order["verdict"]["changed"]) == (True, "rehearsal_failed", False), said
+    assert code != 0, said
+    assert order["outcome"] == "rehearsal_failed", said
+    assert order["verdict"]["changed"] is False, said
     breakage = order["verdict"]["breakage"]
-    assert (breakage["package"], 'unknown directive "keep_alive"' in breakage["line"]) == (PACKAGE, True), breakage
+    assert breakage["package"] == PACKAGE, breakage
+    assert 'unknown directive "keep_alive"' in breakage["line"], breakage
     assert f"Suspect: {PACKAGE}" in " ".join(said.split())
     assert (state(guest), guest.page(), leftovers(site.lab)) == (before, f"8.2: {DATA}", [])
 
@@ -128,7 +131,8 @@ def test_no_clone_is_left_when_agent_and_job_are_killed_while_it_runs(site: Site
     assert leftovers(lab)
     agent.start()
     ended = site.wait_for(order, deadline=PATCH)
-    assert (ended["outcome"], "the script was not run" in ended["reason"]) == ("agent_error", True), ended["reason"]
+    assert ended["outcome"] == "agent_error", ended["reason"]
+    assert "the script was not run" in ended["reason"], ended["reason"]
     assert (state(guest), leftovers(lab)) == (before, [])
     assert {row["vmid"] for row in site.rows("/api/proxmox/guests")} == set(lab.cluster.guests)
 

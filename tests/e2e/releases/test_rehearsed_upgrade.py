@@ -51,7 +51,8 @@ def test_a_site_that_debian_13_breaks_is_caught_on_the_clone(tmp_path: Path, mon
     with release_lab(tmp_path, OLD_PHP) as (guest,):
         before = guest.sh(STATE)
         result = rehearse(guest, tmp_path / "jobs", monkeypatch, "php-socket")
-        assert (result.outcome, "now gives status 502" in result.reason) == ("rehearsal_failed", True), result.reason
+        assert result.outcome == "rehearsal_failed", result.reason
+        assert "now gives status 502" in result.reason, result.reason
         assert result.report is not None
         assert result.report.rehearsal is not None
         assert any(OLD_PHP in evidence.line for evidence in result.report.evidence), result.report.evidence

@@ -71,7 +71,8 @@ def test_a_setting_that_the_new_nginx_rejects_is_found_without_a_change_of_the_g
     before = guest.sh(state)
     code, said = typed(site, "release-upgrade", "check", str(guest.vmid))
     said = " ".join(said.split())
-    assert (code, "Blocker: configuration" in said) == (0, True), said
+    assert code == 0, said
+    assert "Blocker: configuration" in said, said
     assert 'unknown directive "ssl" in /etc/nginx/conf.d/old.conf:1' in said
     assert (guest.sh(state), guest.page()) == (before, f"8.2: {DATA}")
 
@@ -80,7 +81,9 @@ def test_a_guest_whose_site_answers_502_afterwards_is_refused_and_with_an_overri
     guest = add_guest(site.lab, site.post.vmid, OLD_PHP)
     before, earlier = guest.sh(STATE), snapshots(guest)
     code, said = typed(site, "release-upgrade", "run", str(guest.vmid), "--yes")
-    assert (code, "--override php-socket" in said, snapshots(guest)) == (1, True, earlier), said
+    assert code == 1, said
+    assert "--override php-socket" in said, said
+    assert snapshots(guest) == earlier, said
     code, said = typed(site, "release-upgrade", "run", str(guest.vmid), "--yes", "--override", "php-socket")
     order = site.look(site.rows("/api/patches")[0]["id"])
     assert (code, order["outcome"]) == (1, "rolled_back"), said[-4000:]

@@ -64,9 +64,9 @@ def guest(site: Site, tmp_path_factory: pytest.TempPathFactory) -> ReleaseGuest:
 def test_an_upgrade_waits_twice_for_a_repair_by_hand_and_outlives_its_agent(site: Site, guest: ReleaseGuest) -> None:
     name = str(guest.vmid)
     code, said = typed(site, "release-upgrade", "run", name, "--yes", "--wait-for-repair", "1h")
-    assert (code, PACKAGE in said, f"release-upgrade continue {name}" in " ".join(said.split())) == (1, True, True), (
-        said
-    )
+    assert code == 1, said
+    assert PACKAGE in said, said
+    assert f"release-upgrade continue {name}" in " ".join(said.split()), said
     order_id = site.rows("/api/patches")[0]["id"]
     site.post.agent.kill()
     site.post.agent.start()
@@ -74,7 +74,8 @@ def test_an_upgrade_waits_twice_for_a_repair_by_hand_and_outlives_its_agent(site
 
     guest.sh("cp /root/dovecot-2.4.conf /etc/dovecot/dovecot.conf")
     code, said = typed(site, "release-upgrade", "continue", name)
-    assert (code, 'unknown directive "keep_alive"' in " ".join(said.split())) == (1, True), said
+    assert code == 1, said
+    assert 'unknown directive "keep_alive"' in " ".join(said.split()), said
 
     guest.sh(f": >/{SETTINGS}")
     code, said = typed(site, "release-upgrade", "continue", name)
@@ -95,7 +96,8 @@ def test_an_upgrade_that_waits_is_rolled_back_without_its_agent(site: Site, gues
     assert (guest.release(), guest.page(), guest.sh("dpkg --audit")) == ("12", f"8.2: {DATA}", "")
     site.post.agent.start()
     ended = site.wait_for(order)
-    assert (ended["outcome"], "Nobody continued it within 1m." in ended["reason"]) == ("rolled_back", True), ended
+    assert ended["outcome"] == "rolled_back", ended
+    assert "Nobody continued it within 1m." in ended["reason"], ended
 
 
 def test_prepared_repairs_take_a_clone_and_then_the_guest_to_the_new_release(site: Site, guest: ReleaseGuest) -> None:

@@ -74,7 +74,8 @@ def test_projects_that_cannot_be_updated_have_their_reason(guest: DockerGuest) -
         "shell": "files_differ",
         "stack": "portainer",
     }
-    assert ("interpolation" in found["dollar"].reason, "s3cret" in found["dollar"].reason) == (True, False)
+    assert "interpolation" in found["dollar"].reason
+    assert "s3cret" not in found["dollar"].reason
     assert "shell-web-1" in found["shell"].reason
     assert [item.name for item in found[""].services] == ["alone"]
     whys = {item.name: item.why for item in found["mixed"].services}
@@ -101,12 +102,14 @@ def test_the_guest_asks_a_registry_for_its_own_platform_without_pulling(guest: D
 
     newer = guest.registry.push("app:latest", f"{IDLE}0")
     (behind,) = projects(guest, APP)["shop"].services
-    assert (behind.newest, newer in behind.digests) == (newer, False)
+    assert behind.newest == newer
+    assert newer not in behind.digests
     assert len(guest.sh("docker images -q").split()) == 1
 
     guest.registry.tag("app:latest", "sha256:" + "0" * 64)
     (unknown,) = projects(guest, APP)["shop"].services
-    assert (unknown.newest, "no answer" in unknown.problem) == ("", True)
+    assert unknown.newest == ""
+    assert "no answer" in unknown.problem
 
 
 def test_the_login_of_a_user_in_the_group_docker_is_found_but_not_read(guest: DockerGuest) -> None:

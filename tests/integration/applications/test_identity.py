@@ -94,7 +94,8 @@ def test_the_guest_finds_its_own_manifest_in_a_new_index(guest: DockerGuest) -> 
     for version, is_same in (("1", True), ("2", False)):
         push(guest, "app", version, "2")
         (app,) = discover(guest.target, [image]).applications.projects[0].services
-        assert (app.problem, app.newest in app.digests) == ("", is_same)
+        assert app.problem == ""
+        assert (app.newest in app.digests) == is_same
 
 
 @today

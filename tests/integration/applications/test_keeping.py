@@ -144,7 +144,8 @@ def test_the_command_line_the_callers_proxies_and_changes_by_hand_are_kept(guest
     assert now["HostConfig"]["RestartPolicy"] == {"Name": "on-failure", "MaximumRetryCount": 3}
     assert (now["HostConfig"]["NanoCpus"], guest.sh("docker exec live-app-1 ls /cache")) == (500_000_000, "kept")
     stored = b"".join(path.read_bytes() for path in node.jobs_dir.rglob("*") if path.is_file())
-    assert (b"s3cret" in stored, b"w0rd" in stored) == (False, False)
+    assert b"s3cret" not in stored
+    assert b"w0rd" not in stored
     assert guest.sh("find /run -maxdepth 1 -name 'nanny-ops-??????'") == ""
 
 

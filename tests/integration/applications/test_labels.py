@@ -73,7 +73,9 @@ def test_an_image_of_docker_hub_is_asked_for_at_the_mirror_that_answers(mirrored
 
     newer = mirrored.registry.push("library/vault:latest", f"{STAYS}0")
     behind = services(mirrored, "vault:latest")["vault"]
-    assert (behind.newest, newer in behind.digests, behind.problem) == (newer, False, "")
+    assert behind.newest == newer
+    assert newer not in behind.digests
+    assert behind.problem == ""
 
     index = mirrored.registry.push("library/vault:latest", f"{STAYS}1", other_platform="x")
     assert services(mirrored, "vault:latest")["vault"].newest not in ("", index), "Only the client names a platform."

@@ -68,7 +68,8 @@ async def test_the_status_of_the_agent_names_it_and_fails(address: str, name: st
         found = await status._health(client, "agent-1")
     finally:
         await client.close()
-    assert (OTHERS[name][3] in found["reason"], found["exit_code"] != 0) == (True, True), found
+    assert OTHERS[name][3] in found["reason"], found
+    assert found["exit_code"] != 0, found
 
 
 @pytest.mark.parametrize("name", [name for name, other in OTHERS.items() if other[4]])
@@ -78,7 +79,9 @@ def test_the_join_script_names_it(address: str, name: str, tmp_path: Path) -> No
     on_a_node = "id() { echo 0; }; dpkg() { echo amd64; }\n"
     environ = {"PATH": os.defpath, "NANNY_JOIN_TOKEN": "nsk_1"}
     done = subprocess.run(["sh", "-c", on_a_node + script], env=environ, capture_output=True, text=True, check=False)
-    assert (done.returncode, OTHERS[name][4] in done.stderr, "secret" in done.stderr) == (1, True, False), done.stderr
+    assert done.returncode == 1, done.stderr
+    assert OTHERS[name][4] in done.stderr, done.stderr
+    assert "secret" not in done.stderr, done.stderr
 
 
 @pytest.mark.parametrize(("name", "said"), [("moved", "redirects"), ("login", "did NOT match"), ("basic", "401")])
@@ -89,8 +92,11 @@ def test_the_join_line_runs_nothing_and_points_to_the_proxy(
     line = join_script.line(join_script.Address(f"{address}/{name}", ""), "echo ours", "nsk_1", [])
     argv = ["sh", "-c", f"sh() {{ echo started; }}; {line} --yes"]
     done = subprocess.run(argv, env={"PATH": os.defpath}, capture_output=True, text=True, check=False)
-    assert (done.returncode, said in done.stderr, "let /api pass" in done.stderr) == (1, True, True), done.stderr
-    assert ("started" in done.stdout, "secret" in done.stderr) == (False, False)
+    assert done.returncode == 1, done.stderr
+    assert said in done.stderr, done.stderr
+    assert "let /api pass" in done.stderr, done.stderr
+    assert "started" not in done.stdout
+    assert "secret" not in done.stderr
 
 
 @pytest.mark.parametrize(("knows_it", "passed"), [(True, "--strict --allow a b"), (False, "--allow a b")])
@@ -107,4 +113,5 @@ def test_the_join_script_asks_no_older_package_for_the_strict_form(tmp_path: Pat
     environ = {"PATH": f"{tmp_path}:{os.defpath}", "NANNY_JOIN_TOKEN": "nsk_1"}
     argv = ["sh", "-c", script, "sh", "--strict", "--allow", "a b"]
     done = subprocess.run(argv, env=environ, capture_output=True, text=True, check=True)
-    assert (done.stdout.strip(), "too old for a strict policy" in done.stderr) == (passed, not knows_it)
+    assert done.stdout.strip() == passed
+    assert ("too old for a strict policy" in done.stderr) == (not knows_it)

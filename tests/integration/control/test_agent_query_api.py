@@ -71,7 +71,8 @@ def node(server: Server, operator: httpx.Client, enrol: Enrol, tmp_path: Path) -
 def test_a_policy_that_was_changed_counts_for_the_next_order(node: Node) -> None:
     until(node.told)
     refused = node.order()
-    assert (refused.status_code, "does not allow the mode apply" in refused.text) == (409, True)
+    assert refused.status_code == 409
+    assert "does not allow the mode apply" in refused.text
     node.policy.write_text("")
     placed = node.order()
     assert placed.status_code == 201, placed.text

@@ -129,7 +129,8 @@ def test_audit_log_is_listed_exported_and_verified_by_the_cli(audited: Server, a
     assert [one["seq"] for one in exported] == list(range(1, len(exported) + 1))
     assert [one["prev"] for one in exported[1:]] == [one["hash"] for one in exported[:-1]]
     held = verify(audited, "--contains", exported[-1]["hash"])
-    assert (held.exit_code, f"{len(exported)} entries are valid" in held.output) == (0, True)
+    assert held.exit_code == 0
+    assert f"{len(exported)} entries are valid" in held.output
     assert verify(audited, "--contains", "0" * 64).exit_code == 1
 
 
@@ -162,4 +163,5 @@ def test_tampering_is_found(tmp_path: Path, statement: str, wrong: str) -> None:
         database.execute(statement)
     database.close()
     done = verify(server)
-    assert (done.exit_code, wrong in done.output) == (1, True), done.output
+    assert done.exit_code == 1, done.output
+    assert wrong in done.output, done.output

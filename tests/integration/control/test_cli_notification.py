@@ -100,7 +100,8 @@ def test_roles_and_bad_input(plane: Server, api: httpx.Client, command: Command)
             {"secret": "hunter2"},
         ):
             answer = api.post(router.prefix, json=body | wrong)
-            assert (answer.status_code, "hunter2" in answer.text) == (422, False)
+            assert answer.status_code == 422
+            assert "hunter2" not in answer.text
         assert [client.post(PATH, json=body).status_code for client in (operator, api, api)] == [403, 201, 409]
         assert (operator.post(f"{PATH}/x/test").status_code, stranger.get(f"{PATH}/x").status_code) == (403, 404)
         assert "disabled" in command("change", "x", "--disable").output

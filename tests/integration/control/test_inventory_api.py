@@ -66,7 +66,9 @@ def test_guest_sections_report_their_source_state_and_age(agent: Agent, viewer: 
     del agent
     guest = listed(viewer, "guests", cluster=name, kind="qemu")[0]
     assert guest["trouble"] == {"forbidden": 1}
-    assert (guest["usage"]["cpu"], guest["freshness_seconds"] < 60, guest["stale"]) == (0.25, True, False)
+    assert guest["usage"]["cpu"] == 0.25
+    assert guest["freshness_seconds"] < 60
+    assert guest["stale"] is False
     shown = viewer.get(f"/api/proxmox/guests/{guest['id']}").json()
     by_part = {line["section"]: line for line in shown["known"]}
     assert by_part["guest.agent"]["privilege"] == "VM.GuestAgent.Audit"

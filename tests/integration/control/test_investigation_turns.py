@@ -134,7 +134,8 @@ def test_viewers_see_progress_but_no_output(server: Server, agent: Agent, model:
     Conversation(agent.client, key).finish()
     with sign_in(server, "viewer") as viewer:
         stream = viewer.get(f"/api/orders/{key}/stream").text
-        assert ("commands ran" in stream, "/dev/sda1" in stream) == (True, False)
+        assert "commands ran" in stream
+        assert "/dev/sda1" not in stream
         assert viewer.get(f"/api/investigations/{key}/steps").status_code == 403
         assert viewer.post("/api/alerts", json={"alerts": []}).status_code == 403
 

@@ -47,7 +47,9 @@ def test_limited_agent_page_offers_a_copyable_join_command(plane: Server, open_c
     page.get_by_role("button", name="Copy the command").click()
     expect(page.get_by_role("button", name="Copied")).to_be_visible()
     line = page.evaluate("() => navigator.clipboard.readText()")
-    assert (line.startswith("curl "), line.endswith(" --allow guests --cluster"), "\n" in line) == (True, True, False)
+    assert line.startswith("curl ")
+    assert line.endswith(" --allow guests --cluster")
+    assert "\n" not in line
     check_page(page, "join-line")
 
 
@@ -61,4 +63,5 @@ def test_cli_prints_only_the_join_command(plane: Server, *, is_local: bool) -> N
     done = run(argv, timeout=TIME_LIMIT, env={"PATH": os.defpath, **(local if is_local else remote)})
     assert done.exit_code == 0, done.stderr
     (line,) = done.stdout.decode().splitlines()
-    assert (f"{plane.url}/api/join/script " in line, line.endswith(" --allow report")) == (True, True)
+    assert f"{plane.url}/api/join/script " in line
+    assert line.endswith(" --allow report")

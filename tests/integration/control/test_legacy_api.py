@@ -523,7 +523,8 @@ def test_a_reboot_that_fails_says_why(
     assert (refused.status_code, refused.json()["error"]["code"]) == (409, "CONFLICT")
     placed = reboot(operator, old).json()
     again = reboot(operator, old)
-    assert (again.status_code, placed["id"] in again.text) == (409, True)
+    assert again.status_code == 409
+    assert placed["id"] in again.text
     address = f"/api/reboot/{placed['id']}"
     assert new.client.post(f"{address}/acknowledge").status_code == 403
     assert old.client.post(f"{address}/acknowledge").status_code == 200
@@ -616,7 +617,8 @@ def test_a_token_enrols_and_names_its_agent(server: Server, operator: httpx.Clie
     agent_id = made.json()["agent_id"]
     assert dialect(operator, agent_id) == "nannyagent"
     used = register(issued)
-    assert (used.status_code, set(used.json()) >= {"error", "error_description"}) == (403, True)
+    assert used.status_code == 403
+    assert set(used.json()) >= {"error", "error_description"}
     assert [register(token).status_code for token in ("nsk_none", "none")] == [401, 401]
     assert anonymous.post("/api/agent", json=body).status_code == 401
     own = {"name": "static", "kind": "agent", "agent_id": agent_id}

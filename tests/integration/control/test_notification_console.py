@@ -109,7 +109,9 @@ def test_mail_target_added_in_the_console_receives_the_report(
         token = api.headers["Authorization"][7:]
         monkeypatch.setattr(report_command, "connect", lambda: Client(server.url, token=token))
         printed = [CliRunner().invoke(report_command.app, words).output for words in ([], ["weekly"], ["--list"])]
-    assert (printed[0].partition("\n")[0], printed[1], "weekly" in printed[2]) == (title, printed[0], True)
+    assert printed[0].partition("\n")[0] == title
+    assert printed[1] == printed[0]
+    assert "weekly" in printed[2]
 
     page.goto("/console/notifications")
     check_page(page, "notifications")

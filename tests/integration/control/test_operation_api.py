@@ -185,4 +185,5 @@ def test_an_order_that_ended_without_output_says_so(operator: httpx.Client, agen
     placed = order(operator, agent)["id"]
     operator.post(f"/api/patches/{placed}/cancel").raise_for_status()
     answer = operator.get(f"/api/patches/{placed}/stdout")
-    assert (answer.status_code, "cancelled" in answer.text) == (404, True)
+    assert answer.status_code == 404
+    assert "cancelled" in answer.text

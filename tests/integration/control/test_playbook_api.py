@@ -140,7 +140,8 @@ def test_a_check_changes_nothing_and_allows_the_run(site: Server, boss: httpx.Cl
     refused = boss.post("/api/playbook-runs", json={"playbook": "look", **asked})
     assert refused.status_code == 409, refused.text
     check = ended(boss, order(boss, "look", check=True, **asked))
-    assert (check["outcome"], note.exists()) == ("ok", False), check
+    assert check["outcome"] == "ok", check
+    assert not note.exists(), check
     run = order(boss, "look", **asked)
     assert run["checked_by"] == check["id"]
     heard = [event for event in followed(boss, run["id"]) if event["run_id"] == run["id"]]
@@ -186,7 +187,8 @@ def test_hosts_with_documentation_addresses_are_excluded_from_the_run(boss: http
     assert run["excluded"] == scope["excluded"]
     assert "web1 was left out" in run["reason"]
     told = boss.get(f"/api/playbook-runs/{run['id']}/events").json()["items"]
-    assert (told[0]["kind"], "web1" in told[0]["message"]) == ("excluded", True)
+    assert told[0]["kind"] == "excluded"
+    assert "web1" in told[0]["message"]
 
 
 @pytest.mark.parametrize(
@@ -267,7 +269,8 @@ def test_runs_outlive_the_control_plane_and_a_lost_one_is_unknown(
     kinds = [event["kind"] for event in boss.get(f"/api/playbook-runs/{good['id']}/events").json()["items"]]
     assert kinds == ["play", "task", "host", "stats", "ended"]
     shown = ended(boss, lost)
-    assert (shown["outcome"], "is gone" in shown["reason"]) == ("unknown", True)
+    assert shown["outcome"] == "unknown"
+    assert "is gone" in shown["reason"]
     until(lambda: not alive(mine))
 
 

@@ -420,7 +420,8 @@ def test_a_clone_gets_no_orders_until_it_is_confirmed(server: Server, enrol: Enr
         assert not any(connect(stack, process) for process in "aaaabcd"), "a bad connection, and restarts"
         assert [connect(stack, process) for process in "cd"] == [False, True]
     refused = operator.post("/api/patches", json={"agent_id": agent.id, "mode": "apply"})
-    assert (refused.status_code, f"agent confirm {agent.id}" in refused.text) == (409, True)
+    assert refused.status_code == 409
+    assert f"agent confirm {agent.id}" in refused.text
     assert agent.client.post(f"/api/operations/{waiting}/ack", json=start).status_code == 423
     assert "duplicate" in operator.get(f"/api/patches/{waiting}").json()["reason"]
     assert "is a duplicate" in operator.get("/console").text

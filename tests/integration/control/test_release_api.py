@@ -29,7 +29,8 @@ def test_release_upload_is_idempotent_and_download_supports_ranges(
     assert (whole.status_code, whole.content) == (200, content)
     for begin in (0, 1, 2**20 - 1, 2**20, len(content) - 1):
         rest = agent.client.get(path, headers={"Range": f"bytes={begin}-"})
-        assert (rest.status_code, rest.content == content[begin:]) == (206, True)
+        assert rest.status_code == 206
+        assert rest.content == content[begin:]
         assert rest.headers["content-range"] == f"bytes {begin}-{len(content) - 1}/{len(content)}"
     assert agent.client.get(path, headers={"Range": f"bytes={len(content)}-"}).status_code == 416
     signed = agent.client.get(f"/api/releases/{release['id']}/signature").json()

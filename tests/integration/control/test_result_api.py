@@ -221,7 +221,8 @@ def test_expired_output_returns_404_with_its_deletion_date(
     Outputs(server.data_dir).forget(placed["id"])
     server.in_store(lambda tx: retention_store.mark_outputs_dropped(tx, [placed["id"]], from_micros(1_000_000)))
     answer = operator.get(f"/api/patches/{placed['id']}/stdout")
-    assert (answer.status_code, "was deleted on 1970-01-01" in answer.text) == (404, True)
+    assert answer.status_code == 404
+    assert "was deleted on 1970-01-01" in answer.text
     assert operator.get(f"/api/patches/{placed['id']}").json()["outputs_dropped_at"].startswith("1970-01-01")
 
 

@@ -136,7 +136,8 @@ def test_a_revoked_token_is_refused_at_once(server: Server, operator: httpx.Clie
         assert automation.get("/api/agents").status_code == 200
         assert viewer.post(f"/api/tokens/{made['id']}/revoke").status_code == 404
         ended = operator.post(f"/api/tokens/{made['id']}/revoke").json()
-        assert (ended["condition"], bool(ended["last_used_at"])) == ("revoked", True)
+        assert ended["condition"] == "revoked"
+        assert ended["last_used_at"]
         assert automation.get("/api/agents").status_code == 401
 
 
@@ -226,7 +227,8 @@ def test_the_real_agent_registers_with_a_token_file(server: Server, tmp_path: Pa
     again = subprocess.run(
         [*words, "--force"], env=env, capture_output=True, text=True, timeout=TIME_LIMIT, check=False
     )
-    assert (again.returncode, "used up" in again.stderr) == (6, True)
+    assert again.returncode == 6
+    assert "used up" in again.stderr
 
 
 def test_the_real_agent_works_on_a_static_token_until_it_is_revoked(
@@ -249,14 +251,17 @@ def test_the_real_agent_works_on_a_static_token_until_it_is_revoked(
             shown = subprocess.run(
                 [program, "status"], env=env, capture_output=True, text=True, timeout=TIME_LIMIT, check=False
             )
-            assert (shown.returncode, "revoked" in shown.stdout) == (4, True)
+            assert shown.returncode == 4
+            assert "revoked" in shown.stdout
         finally:
             child.terminate()
             child.wait(TIME_LIMIT)
     assert child.returncode == 0
     file.write_text(second["token"] + "\n")
     shown = run(program, "status", env=env)
-    assert (shown.returncode, agent.id in shown.stdout, "static" in shown.stdout) == (0, True, True)
+    assert shown.returncode == 0
+    assert agent.id in shown.stdout
+    assert "static" in shown.stdout
     everything = (
         said.read_text()
         + shown.stdout

@@ -154,7 +154,9 @@ def test_the_swapping_node_is_found(user: httpx.Client) -> None:
 def test_the_calls_of_runs_are_measured(user: httpx.Client) -> None:
     ask(user, "When do the certificates expire?")
     [row] = [row for row in call(user, "tool_latency_optimization")["rows"] if row["tool"] == "cert_expiry"]
-    assert (row["calls"], row["error_percent"], row["p95_ms"] > 0) == (1, 0, True)
+    assert row["calls"] == 1
+    assert row["error_percent"] == 0
+    assert row["p95_ms"] > 0
 
 
 @pytest.mark.rows("TL-9")
@@ -225,7 +227,8 @@ async def test_only_a_token_with_its_scope_has_the_tools_that_investigate(user: 
     async with over_http(user, "/mcp?propose=true") as client:
         names = {tool.name for tool in (await client.list_tools()).tools}
         refusal = (await client.call_tool("run_diagnostics", {"investigation_id": "inv-0"})).content[0].text
-    assert ("investigate" in names, "run_diagnostics" in names) == (allowed, allowed)
+    assert ("investigate" in names) == allowed
+    assert ("run_diagnostics" in names) == allowed
     assert ("There is no investigation" if allowed else "--scope investigate") in refusal
     assert user.post("/api/tools/investigate", json={}).status_code == (422 if allowed else 403)
     assert user.post("/api/tools/investigate/proposals", json={}).status_code == 422
@@ -239,4 +242,5 @@ async def test_compact_tool_list_is_a_third_of_the_size_and_still_works(user: ht
         found = await compact.call_tool("backup_coverage", {"exclude": ["wiki"]})
     assert [tool.name for tool in lists[0].tools] == [tool.name for tool in lists[1].tools]
     sizes = [len(item.model_dump_json(exclude_none=True)) for item in lists]
-    assert (3 * sizes[1] < sizes[0], found.structured_content["subjects"]) == (True, ["web2"])
+    assert 3 * sizes[1] < sizes[0]
+    assert found.structured_content["subjects"] == ["web2"]

@@ -56,7 +56,8 @@ def test_rpm_ostree_system_is_unsupported(tmp_path: Path) -> None:
     (tmp_path / "root/run/ostree-booted").touch()
     (tmp_path / "dnf.sh").write_bytes(assembled("dnf.sh"))
     done = run(["dash", str(tmp_path / "dnf.sh"), "--dry-run"], timeout=TIME_LIMIT, env=environment)
-    assert (done.exit_code, b"rpm-ostree" in done.stderr) == (3, True)
+    assert done.exit_code == 3
+    assert b"rpm-ostree" in done.stderr
 
 
 def test_each_distribution_maps_to_exactly_one_script() -> None:

@@ -80,7 +80,8 @@ def test_a_full_boot_stops_a_kernel_and_nothing_else(machine: Path, shell: str) 
         in done.stderr
     )
     outcome, reason = evaluate(done, 60, False, lambda: None)
-    assert (outcome, "/boot has 60 MiB" in reason) == (Outcome.DISK_FULL, True)
+    assert outcome == Outcome.DISK_FULL
+    assert "/boot has 60 MiB" in reason
 
 
 def test_dry_run_warns_of_insufficient_space(machine: Path) -> None:
@@ -99,10 +100,8 @@ def test_boot_space_is_not_checked_in_a_container(machine: Path) -> None:
 def test_initramfs_rebuild_needs_boot_space_without_a_new_kernel(machine: Path) -> None:
     (machine / "free/_boot-k").write_text("/dev/b 481642 400000 30720 92% /boot\n")
     done = check(machine, "udev")
-    assert (done.exit_code, b"/boot has 30 MiB left, but 40 MiB are required for a new initramfs" in done.stderr) == (
-        7,
-        True,
-    ), done.stderr
+    assert done.exit_code == 7, done.stderr
+    assert b"/boot has 30 MiB left, but 40 MiB are required for a new initramfs" in done.stderr, done.stderr
 
 
 @pytest.mark.parametrize(
@@ -134,7 +133,8 @@ def test_space_check_measures_the_filesystem_that_receives_the_files(
 ) -> None:
     (machine / "free" / file).write_text(f"{free}\n")
     done = check(machine, plan)
-    assert (done.exit_code, says in done.stderr.decode()) == (7, True), done.stderr
+    assert done.exit_code == 7, done.stderr
+    assert says in done.stderr.decode(), done.stderr
     assert check(machine, "curl").exit_code == 0
 
 
@@ -156,7 +156,8 @@ def test_a_read_only_boot_stops_a_kernel_unless_a_hook_mounts_it_anew(machine: P
     (machine / "free/_boot-k").write_text("/dev/b 481642 9 400000 9% /boot\n")
     (machine / "root/proc/self/mounts").write_text("/dev/a / ext4 rw 0 0\n/dev/b /boot ext4 ro,relatime 0 0\n")
     done = check(machine, "kernel")
-    assert (done.exit_code, b"/boot is mounted read-only" in done.stderr) == (7, True)
+    assert done.exit_code == 7
+    assert b"/boot is mounted read-only" in done.stderr
     assert check(machine, "curl").exit_code == 0
     (machine / "root/etc/apt").mkdir(parents=True)
     (machine / "root/etc/apt/apt.conf").write_text('DPkg::Pre-Invoke { "mount -o remount,rw /boot"; };\n')

@@ -152,7 +152,8 @@ def test_a_lost_job_is_unknown_and_keeps_what_is_known_of_it(bench: Bench) -> No
     bench.machine.jobs["op-1"][0] = JobPhase.LOST
     bench.dies_at = -1
     reported = bench.run()
-    assert (reported["outcome"], "not run again" in reported["reason"]) == ("unknown", True)
+    assert reported["outcome"] == "unknown"
+    assert "not run again" in reported["reason"]
 
 
 @pytest.mark.parametrize(

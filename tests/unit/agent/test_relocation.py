@@ -76,7 +76,9 @@ def search(
 def test_requests_go_to_the_new_address_under_the_former_name(tmp_path: Path) -> None:
     outcome = search(tmp_path, CA.issue_cert(FORMER), NEW)
     probe, request = outcome.heads
-    assert (outcome.address, "s3cret" in probe, "s3cret" in request) == (NEW, False, True)
+    assert outcome.address == NEW
+    assert "s3cret" not in probe
+    assert "s3cret" in request
     assert f"Host: {FORMER}:" in request
     assert json.loads((tmp_path / relocation.NAME).read_text())["address"] == NEW
 

@@ -155,4 +155,5 @@ def test_agent_connection_errors_suggest_the_scheme_or_a_pin(secured: str, tmp_p
 
 def test_the_certificate_at_the_port_of_proxmox_is_not_offered_for_trust() -> None:
     said = str(diagnosis("https://pve1.invalid:8006", ssl.SSLCertVerificationError("unknown CA")))
-    assert ("port of Proxmox VE itself" in said, "--ca-file" in said) == (True, False)
+    assert "port of Proxmox VE itself" in said
+    assert "--ca-file" not in said

@@ -51,10 +51,8 @@ def test_a_script_is_tied_to_its_package_and_interpreter_if_the_agent_can_tell_t
     known = failed(outputs | {"^inspect-program": "store: /usr/bin/shop\n#!/usr/bin/perl\n"}, journal)
     assert all(f"{name} was upgraded" in str(known.causes[0].evidence) for name in ("store", "perl"))
     older = failed(outputs | {"^inspect-program": {"status": "refused", "error": "Not in the catalogue."}}, journal)
-    assert (older.causes[0].rule, "libraries of programs are unknown" in str(older.unchecked)) == (
-        "service-failed",
-        True,
-    )
+    assert older.causes[0].rule == "service-failed"
+    assert "libraries of programs are unknown" in str(older.unchecked)
 
 
 def test_an_upgrade_is_not_blamed_if_the_service_failed_before_it_or_ran_after_it() -> None:
@@ -70,7 +68,8 @@ def test_an_edit_after_a_harmless_upgrade_is_blamed() -> None:
     journal = {698: STARTED, 62: STOPPING, 61: STARTED, 60: "error 7", 59: FAILED}
     cause = failed(machine({UPGRADE: 700}, {"/etc/shop/main.conf": 70}), journal).causes[0]
     assert "It began after /etc/shop/main.conf was changed" in cause.title
-    assert (cause.plan[0].text.startswith("Review the last change"), "upgrad" in str(cause)) == (True, False)
+    assert cause.plan[0].text.startswith("Review the last change")
+    assert "upgrad" not in str(cause)
 
 
 def test_an_error_that_names_a_removed_package_is_a_cause_until_the_configuration_is_adapted() -> None:
@@ -158,7 +157,8 @@ def test_a_removed_drop_in_is_a_change_unless_an_edit_or_a_package_explains_the_
 def test_the_files_of_a_new_package_are_no_change() -> None:
     outputs = machine({"install shop-pdf:all <none> 1.0": 700}, {"/etc/shop/pdf.ini": 690, "/etc/hosts.deny": 690})
     diagnosis = failed(outputs, {9000: STARTED, 60: "error 7", 59: FAILED})
-    assert ("pdf.ini" in str(diagnosis), "hosts.deny" in str(diagnosis)) == (False, True)
+    assert "pdf.ini" not in str(diagnosis)
+    assert "hosts.deny" in str(diagnosis)
 
 
 def test_missing_socket_is_one_cause_until_the_config_is_updated() -> None:

@@ -208,7 +208,8 @@ def test_describe_reports_keys_policy_and_problems(tmp_path: Path) -> None:
     assert (bare.keys, bare.keys_from, bare.policy.modes, bare.policy.file) == ([], "nowhere", ["dry-run"], "")
     assert "names no keys" in bare.problem
     broken = make(tmp_path, "targets = [").describe()
-    assert (broken.policy, "cannot be read" in broken.problem) == (None, True)
+    assert broken.policy is None
+    assert "cannot be read" in broken.problem
 
 
 def hook(**values: Any) -> HookScript:

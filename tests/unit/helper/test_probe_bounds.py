@@ -26,7 +26,8 @@ from tests.unit.helper.test_authorizer import APPLY, make, refused
 )
 def test_a_probe_out_of_bounds_is_refused(tmp_path: Path, probe: Probe) -> None:
     outcome, reason = refused(make(tmp_path), replace(APPLY, plan=Plan(probes=[probe])))
-    assert (outcome, reason.startswith("A probe")) == ("refused", True)
+    assert outcome == "refused"
+    assert reason.startswith("A probe")
 
 
 def test_the_probes_that_a_control_plane_accepts_are_made(tmp_path: Path) -> None:

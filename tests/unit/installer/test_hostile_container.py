@@ -123,7 +123,9 @@ def site(container: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captur
 
 def test_the_archives_package_joins_with_the_containers_data(site: Site) -> None:
     code, said = site.install("--yes")
-    assert (code, "pve1 has joined." in said, site.invitation["line"] in said) == (0, True, True)
+    assert code == 0
+    assert "pve1 has joined." in said
+    assert site.invitation["line"] in said
     assert site.joined[7:] == [f"--url={URL}", "--cluster", "--yes", "--allow", "guests", TOKEN, *CA.splitlines()]
     assert list(site.folder.glob("nanny-join.*")) == []
 
@@ -148,7 +150,10 @@ def test_the_nodes_are_strict_unless_the_call_is_unattended_and_has_only_release
 def test_another_join_line_is_neither_run_nor_shown(site: Site) -> None:
     site.answer("join", site.invitation | {"line": COMMAND})
     code, said = site.install("--yes")
-    assert (code, TOKEN in site.joined, COMMAND in said, "No join command is shown" in said) == (0, True, False, True)
+    assert code == 0
+    assert TOKEN in site.joined
+    assert COMMAND not in said
+    assert "No join command is shown" in said
 
 
 @pytest.mark.parametrize("field", ["url", "authority", "token"])
@@ -158,7 +163,10 @@ def test_another_join_line_is_neither_run_nor_shown(site: Site) -> None:
 def test_no_node_joins_with_a_value_of_another_form(site: Site, field: str, form: str) -> None:
     site.answer("join", site.invitation | {field: form.format(site.invitation[field])})
     code, said = site.install("--yes")
-    assert (code, "has answered with no valid" in said, COMMAND in said, site.joined) == (1, True, False, [])
+    assert code == 1
+    assert "has answered with no valid" in said
+    assert COMMAND not in said
+    assert site.joined == []
 
 
 @pytest.mark.parametrize(
@@ -177,14 +185,19 @@ def test_no_node_joins_with_a_value_of_another_form(site: Site, field: str, form
 def test_any_other_answer_of_another_form_stops_the_installer(site: Site, name: str, content: object) -> None:
     site.answer(name, content)
     code, said = site.install("--yes")
-    assert (code, "The control plane has answered with" in said, COMMAND in said, site.joined) == (1, True, False, [])
+    assert code == 1
+    assert "The control plane has answered with" in said
+    assert COMMAND not in said
+    assert site.joined == []
 
 
 @pytest.mark.parametrize("setting", ["public_url = 5", f'public_url = "{URL} {COMMAND}"', "data_dir = []"])
 def test_settings_of_another_form_stop_the_installer(site: Site, setting: str) -> None:
     (site.folder / "control.toml").write_text(setting)
     code, said = site.install("--yes")
-    assert (code, "has answered with no valid" in said, site.joined) == (1, True, [])
+    assert code == 1
+    assert "has answered with no valid" in said
+    assert site.joined == []
 
 
 def test_errors_and_reports_that_quote_the_container_cannot_steer_the_terminal(site: Site) -> None:
@@ -193,7 +206,8 @@ def test_errors_and_reports_that_quote_the_container_cannot_steer_the_terminal(s
     site.answer("join", f"{STEERING}\nNow run: {COMMAND}")
     site.answer("join-fails", "")
     code, said = site.install("--yes")
-    assert (code, f"\n  | Now run: {COMMAND}" in said) == (1, True)
+    assert code == 1
+    assert f"\n  | Now run: {COMMAND}" in said
 
 
 @pytest.mark.parametrize(("authority", "joins"), [(CA, True), (CA.replace("AAAA", "BBBB"), False), ("", False)])
@@ -206,4 +220,6 @@ def test_a_container_gets_no_node_of_another_control_plane_by_claiming_its_addre
         (site.folder / name).write_text(text)
     site.answer("join", site.invitation | {"url": "https://192.0.2.66:8443", "authority": authority})
     code, said = site.install()
-    assert (code, bool(site.joined), "has joined another control plane" in said) == (0, joins, not joins)
+    assert code == 0
+    assert bool(site.joined) == joins
+    assert ("has joined another control plane" in said) == (not joins)

@@ -85,7 +85,8 @@ def install(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str])
 def test_an_ordinary_node_needs_no_setting_and_no_warning(install: Installer) -> None:
     result = install()
     assert "Name server  192.0.2.1, as on the node" in result.printed
-    assert ("Warning" in result.printed, "Proxy" in result.printed) == (False, False)
+    assert "Warning" not in result.printed
+    assert "Proxy" not in result.printed
     assert (result.nameserver, result.for_apt, result.for_advisories) == ("", "", "")
 
 
@@ -95,12 +96,14 @@ def test_a_name_server_that_only_the_node_reaches_is_warned_of_and_can_be_replac
 ) -> None:
     assert "it resolves no names" in install(dns).printed
     result = install(dns, nameserver=("192.0.2.53", "192.0.2.54"))
-    assert (result.nameserver, "Warning" in result.printed) == ("192.0.2.53 192.0.2.54", False)
+    assert result.nameserver == "192.0.2.53 192.0.2.54"
+    assert "Warning" not in result.printed
 
 
 def test_of_several_name_servers_the_container_gets_those_that_it_reaches(install: Installer) -> None:
     result = install("127.0.0.1 192.0.2.1")
-    assert (result.nameserver, "Warning" in result.printed) == ("192.0.2.1", False)
+    assert result.nameserver == "192.0.2.1"
+    assert "Warning" not in result.printed
 
 
 def test_a_fixed_address_without_a_gateway_is_warned_of(install: Installer) -> None:
@@ -128,7 +131,8 @@ def test_the_container_gets_the_proxy_for_what_the_plan_says(
 ) -> None:
     result = install(**given)
     assert result.for_apt == (f'Acquire::http::Proxy "{for_apt}";\n' if for_apt else "")
-    assert (result.for_advisories, said in result.printed) == (for_advisories, True)
+    assert result.for_advisories == for_advisories
+    assert said in result.printed
 
 
 @pytest.mark.process

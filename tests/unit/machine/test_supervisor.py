@@ -195,7 +195,8 @@ def test_a_script_whose_supervisor_was_killed_while_copying_it_is_known_not_to_h
         replace(supervisor, start=start).supervise()
     supervisor.supervise()
     result = jobs.get_state(tmp_path / "jobs", order.job_id).result
-    assert (result.outcome, result.reason.endswith("the script was not run.")) == ("agent_error", True)
+    assert result.outcome == "agent_error"
+    assert result.reason.endswith("the script was not run.")
     assert not Path(folder(order.job_id)).exists()
 
 
@@ -337,7 +338,8 @@ def test_signatures_are_verified_once_more_before_the_start(tmp_path, pct, signe
     Supervisor(directory, pct.environ, job_store.seal(order)).supervise()
     result = jobs.get_state(tmp_path / "jobs", order.job_id).result
     assert result is not None
-    assert (result.outcome, (directory / "started").exists()) == (outcome, outcome == "ok")
+    assert result.outcome == outcome
+    assert (directory / "started").exists() == (outcome == "ok")
 
 
 def test_packages_of_a_failed_script_are_kept(tmp_path, pct):

@@ -42,7 +42,8 @@ def test_ping_gets_a_range_of_groups_where_neither_debian_nor_the_admin_has_one_
     said = call(awk, PARTS, f"{SETTING}allow_ping; allow_ping", tmp_path)
     file = tmp_path / "etc/sysctl.d/60-nanny-ops-ping.conf"
     if last is None:
-        assert (said, file.exists()) == ([], False)
+        assert said == []
+        assert not file.exists()
     else:
         assert said == [f"/etc/sysctl.d/{file.name} was written, so that ping still works for ordinary users."] * 2
         assert file.read_text().splitlines()[1:] == [f"-net.ipv4.ping_group_range = 0 {last}"]
@@ -64,4 +65,5 @@ def test_a_crontab_is_replaced_only_if_nothing_but_its_minutes_was_changed(
     beside.write_text(new)
     write(tmp_path / "crontabs", f"/{name} {hashlib.md5(old.encode(), usedforsecurity=False).hexdigest()}\n")
     call(awk, PARTS, f"{SETTING}merge_crontabs", tmp_path)
-    assert (own.read_text(), beside.exists()) == (with_other_minutes(old if edit else new) + edit, bool(edit))
+    assert own.read_text() == with_other_minutes(old if edit else new) + edit
+    assert beside.exists() == bool(edit)

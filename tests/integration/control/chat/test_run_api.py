@@ -13,7 +13,9 @@ def test_a_viewer_asks_and_continues(plane: Server) -> None:
         first = ask(viewer)
         second = ask(viewer, GREETING, thread_id=first["thread_id"])
         listed = viewer.get(f"/api/agent/thread/{first['thread_id']}/runs").json()
-    assert (first["agent"], first["status"], "web1" in first["response"]) == ("supervisor", "success", True)
+    assert first["agent"] == "supervisor"
+    assert first["status"] == "success"
+    assert "web1" in first["response"]
     assert [(run["run_id"], run["status"]) for run in listed["runs"]] == [
         (run["run_id"], "completed") for run in (second, first)
     ]
@@ -77,6 +79,8 @@ def test_other_users_see_the_run_order_but_not_its_content(plane: Server, asker:
         order, stream, audit = map(
             admin.get, (f"/api/orders/{run_id}", f"/api/orders/{run_id}/stream", f"/api/audit?object={run_id}")
         )
-    assert (order.json()["kind"], order.json()["outcome"], "event: end" in stream.text) == ("run", "ok", True)
+    assert order.json()["kind"] == "run"
+    assert order.json()["outcome"] == "ok"
+    assert "event: end" in stream.text
     assert {entry["action"] for entry in audit.json()["items"]} == {"run.create", "run.end"}
     assert not [secret for secret in (QUESTION, "web1") if secret in order.text + stream.text + audit.text]

@@ -186,7 +186,8 @@ def test_a_slow_reader_is_closed_and_resumes_without_loss(plane: ServedApp, monk
         until(lambda: user.id not in hub.by_user)
         while True:
             frames.append(receive(slow))
-    assert (slow.close_code, len(frames) < len(chunks)) == (1001, True)
+    assert slow.close_code == 1001
+    assert len(frames) < len(chunks)
     with plane.socket(user, f"&last_seq={frames[-1]['seq']}") as socket:
         frames += receive_up_to(socket, "resumed")[:-1]
     assert [frame["payload"]["index"] for frame in frames] == list(range(200))

@@ -65,7 +65,8 @@ def test_policy_show_reports_whether_changes_are_allowed_and_until_when(
 )
 def test_policy_show_says_whether_it_is_strict(tmp_path: Path, capsys: Any, text: str | None, said: str) -> None:
     shown, found = show(tmp_path, capsys, text)
-    assert (said in shown, found["strict"]) == (True, text == "own_scripts = []")
+    assert said in shown
+    assert found["strict"] == (text == "own_scripts = []")
 
 
 POLICY = 'targets = ["host", 101]\noperations = ["patch", "reboot"]\ntimes = ["sat"]\ntime_zone = "UTC"\n'
@@ -123,7 +124,8 @@ def test_a_command_belongs_to_an_investigation(tmp_path: Path, target: str, reas
     (tmp_path / "policy.toml").write_text('targets = [101]\noperations = ["investigation"]\n')
     options = node.build_parser().parse_args(["policy", "check", "--command", "df", "--target", target])
     found = refusal(load_policy(str(tmp_path / "policy.toml")), NOON, options)
-    assert (reason in found, bool(found)) == (True, bool(reason))
+    assert reason in found
+    assert bool(found) == bool(reason)
 
 
 @pytest.mark.parametrize(("text", "warns"), [("", True), ("\ufeff\r\n", True), ("# all patches\n", False)])
@@ -141,7 +143,8 @@ def test_show_and_check_say_whether_rollbacks_can_be_ordered(
     tmp_path: Path, capsys: Any, text: str, is_allowed: bool
 ) -> None:
     shown, found = show(tmp_path, capsys, text)
-    assert ("ordered rollbacks     allowed" in shown, found["ordered_rollbacks"]) == (is_allowed, is_allowed)
+    assert ("ordered rollbacks     allowed" in shown) == is_allowed
+    assert found["ordered_rollbacks"] == is_allowed
     check = ["policy", "check", "--policy-file", str(tmp_path / "policy.toml"), "--target", "101"]
     assert node.main(check) == 0
     assert ("add: ordered_rollbacks = false" in capsys.readouterr().err) == is_allowed

@@ -158,7 +158,8 @@ def test_patch_show_begins_with_the_order_and_keeps_the_lines_of_a_saved_log(sim
     shown = run(command).stdout
     (why,) = [row["why"] for row in json.loads(run("updates --json").stdout) if row["name"] == "shop"]
     assert why.endswith("rolled_back: shop.service has failed.")
-    assert (shown.startswith("order  "), shown.count("shop.service has failed.")) == (True, 1)
+    assert shown.startswith("order  ")
+    assert shown.count("shop.service has failed.") == 1
     assert re.search(r"\nsays +Starting shop\n +No module cart\n", shown), shown
     assert json.loads(run(f"{command} --json").stdout)["report"]["evidence"][0]["text"] == LOG.text
 
@@ -195,7 +196,8 @@ def test_headline_and_exit_code_of_a_patch_follow_its_verdict(sim: SimulatedFlee
     done = run("patch shop --yes")
     assert done.exit_code == code
     headline = done.stdout.splitlines()[0]
-    assert (headline.startswith("110 shop on n1: patched, but "), headline.endswith(f"{result}.")) == (True, True)
+    assert headline.startswith("110 shop on n1: patched, but ")
+    assert headline.endswith(f"{result}.")
     assert done.stdout.count("status 502") == 1
 
 
@@ -230,7 +232,8 @@ def test_the_report_after_a_single_patch_is_that_of_the_patch() -> None:
     run("patch shop wiki --yes")
     assert run("patch 112 --yes").exit_code == 0
     newest = run("report")
-    assert (newest.stdout.startswith("log: "), "--last-run shows" in newest.stderr) == (True, True), newest.output
+    assert newest.stdout.startswith("log: "), newest.output
+    assert "--last-run shows" in newest.stderr, newest.output
     assert run("report --last-run").stdout.startswith("shop, wiki: 2 patched")
 
 
@@ -244,7 +247,8 @@ def test_a_lost_connection_is_no_success(monkeypatch: pytest.MonkeyPatch) -> Non
 
     monkeypatch.setattr(Client, "watch", watch)
     done = run("patch shop --yes")
-    assert (done.exit_code, "The result is unknown" in done.stderr) == (17, True)
+    assert done.exit_code == 17
+    assert "The result is unknown" in done.stderr
 
 
 @pytest.mark.parametrize(
@@ -274,7 +278,8 @@ def test_patch_does_not_reboot_on_dry_run_with_no_reboot_or_for_a_node(
 )
 def test_unknown_or_unusable_target_is_rejected(line: str, kind: type[Exception], said: str) -> None:
     error = run(f"{line} --yes").exception
-    assert (type(error), said in str(error)) == (kind, True), error
+    assert type(error) is kind, error
+    assert said in str(error), error
 
 
 def test_guest_named_like_a_subcommand_needs_patch_now(sim: SimulatedFleet) -> None:

@@ -216,7 +216,8 @@ def test_a_new_hold_is_confirmed_in_a_sentence_beside_its_id(run: Run) -> None:
 
 def test_a_template_is_listed_as_a_template(run: Run) -> None:
     (row,) = [line for line in run("guest list --wide").stdout.splitlines() if line.startswith("104")]
-    assert ("template" in row.split()[3:], "stopped" in row) == (True, False)
+    assert "template" in row.split()[3:]
+    assert "stopped" not in row
 
 
 @pytest.mark.parametrize(
@@ -230,7 +231,8 @@ def test_a_template_is_listed_as_a_template(run: Run) -> None:
 )
 def test_an_option_of_a_neighbouring_command_gets_advice(run: Run, line: str, advice: str) -> None:
     done = run(line)
-    assert (done.exit_code, advice in done.stderr) == (2, True)
+    assert done.exit_code == 2
+    assert advice in done.stderr
 
 
 @pytest.mark.parametrize(

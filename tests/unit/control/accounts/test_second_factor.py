@@ -282,5 +282,6 @@ def test_the_page_of_the_code_expires(owner: Owner, change: str) -> None:
     if values := {"sessions_since": {change: owner.now}, "disabled": {change: True}}.get(change):
         owner.control.database.write_now(lambda tx: user_store.change(tx, user_id, **values))
     page = browser.post(CODE_PAGE, data={"code": owner.code()})
-    assert (page.url.path, "Sign in again" in page.text) == (SIGN_IN, True)
+    assert page.url.path == SIGN_IN
+    assert "Sign in again" in page.text
     assert not browser.get("/api/auth/me").is_success

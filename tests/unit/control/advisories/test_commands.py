@@ -93,7 +93,8 @@ def test_the_commands_of_the_manual(run: Run, fleet: TestClient) -> None:
     assert f"{HOLE} yes unrated 25.0% openssh fix available: 1" in printed["list"]
     assert "Warning: The state of" in printed["list"]
     assert "100 web1 fix available openssh 1:9.2p1-2 1:9.2p1-2+deb12u3" in printed[f"show {HOLE}"]
-    assert (OTHER in printed["list"], OTHER in printed["list --guest web1 --all"]) == (False, True)
+    assert OTHER not in printed["list"]
+    assert OTHER in printed["list --guest web1 --all"]
     assert "No SSH from outside" in printed["accepted"]
     assert [row["cve"] for row in json.loads(run("list --json").stdout)] == [HOLE]
 
@@ -105,7 +106,9 @@ def test_a_guest_that_was_exposed_is_shown_as_fixed(run: Run, console: TestClien
     run("refresh")
     assert "web1 fixed openssh" in " ".join(run(f"show {HOLE}").stdout.split())
     page = console.get(f"/console/cves/{HOLE}", params={"state": "fixed"}).text
-    assert ("fixed: 1" in page, "exposed since" in page, "not affected: " in page) == (True, True, False)
+    assert "fixed: 1" in page
+    assert "exposed since" in page
+    assert "not affected: " not in page
 
 
 def test_cve_status_is_unknown_without_advisories(run: Run, console: TestClient) -> None:
@@ -120,7 +123,8 @@ def test_cve_status_is_unknown_without_advisories(run: Run, console: TestClient)
 
 def test_a_bundle_carries_feeds_without_any_fetching(run: Run, tmp_path: Path) -> None:
     made = run("bundle b.zip --release debian:12 --release alpine-3.23")
-    assert (made.exit_code, "alpine-3.23-main: 127.0.0.1 answered with status 404" in made.output) == (1, True)
+    assert made.exit_code == 1
+    assert "alpine-3.23-main: 127.0.0.1 answered with status 404" in made.output
     (tmp_path / "cut.zip").write_bytes((tmp_path / "b.zip").read_bytes()[:-40])
     for wrong, kind in (("cut.zip", SettingsError), ("none", SettingsError), ("b.zip --feed debian", ValidationFailed)):
         assert isinstance(run(f"import {wrong}").exception, kind)
@@ -161,5 +165,6 @@ def test_console_shows_a_cve_and_can_accept_its_risk(run: Run, console: TestClie
     refused = submit(console, page, "/console/cve-acceptances", cve=HOLE, reason="<b>Firewall", until="2001-01-01")
     assert "at most a year from now" in refused.text
     accepted = submit(console, page, "/console/cve-acceptances", cve=HOLE, reason="<b>Firewall", until=until)
-    assert ("&lt;b&gt;Firewall" in accepted.text, HOLE in console.get("/console/cves").text) == (True, False)
+    assert "&lt;b&gt;Firewall" in accepted.text
+    assert HOLE not in console.get("/console/cves").text
     assert "is open again" in submit(console, page, re.search(r'action="([^"]*/remove)"', accepted.text)[1]).text

@@ -280,10 +280,8 @@ def test_the_report_names_the_cves_that_its_patches_closed_and_those_still_to_be
     assert [status for _, status, _ in told("patch-1")] == ["fix installed, still open"]
     exposed.check("g100", NEW, order_id="check-2", stale={})
     ((name, status, (line,)),) = told("patch-1")
-    assert (name, status, line.startswith(A), line.endswith("openssl, on g100)")) == (
-        "1 CVE on g100",
-        "closed",
-        True,
-        True,
-    )
+    assert name == "1 CVE on g100"
+    assert status == "closed"
+    assert line.startswith(A)
+    assert line.endswith("openssl, on g100)")
     assert told("patch-0") == []

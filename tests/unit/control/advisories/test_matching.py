@@ -60,7 +60,8 @@ def test_debian_tracker_special_statuses_map_to_states(site: CveSite) -> None:
     assert site.states("g100") == {B: "unknown", C: "fix_available", D: "no_fix", E: "fix_available"}
     assert [row.cve for row in site.listed()] == list(site.states("g100", everything=False)) == [E]
     assert {row.cve: row.targets for row in site.listed(everything=True)}[D] == {"no_fix": 1}
-    assert (site.shown(A)["g100"].state, "point release" in site.shown(D)["g100"].note) == ("not_affected", True)
+    assert site.shown(A)["g100"].state == "not_affected"
+    assert "point release" in site.shown(D)["g100"].note
 
 
 def test_alpine_lists_only_fixes_and_zero_means_not_affected(site: CveSite) -> None:
@@ -184,7 +185,8 @@ def test_a_release_whose_support_has_ended_or_that_has_no_feed_is_not_covered(si
         "end-of-life", feeds.ends({"debian": [{"name": "12", "eolFrom": "2026-06-10", "eoesFrom": "2026-11-30"}]})
     )
     assert [site.of(name)[0].coverage for name in ("g100", "g101", "g200")] == ["not_covered", "not_covered", "unknown"]
-    assert ("ended on 2026-11-30" in site.of("g100")[0].why, site.states("g100")) == (True, {A: "fix_available"})
+    assert "ended on 2026-11-30" in site.of("g100")[0].why
+    assert site.states("g100") == {A: "fix_available"}
     assert site.of("g101")[0].open is None
 
 
@@ -195,10 +197,8 @@ def test_stale_feeds_and_checks_are_unknown(site: CveSite) -> None:
     assert [site.shown(name)["g100"].state for name in (A, B)] == ["not_affected", "unknown"]
     site.now += timedelta(days=8)
     site.match()
-    assert (site.shown(A)["g100"].state, "debian is stale: it is from 2026-12-01" in site.warnings()) == (
-        "unknown",
-        True,
-    )
+    assert site.shown(A)["g100"].state == "unknown"
+    assert "debian is stale: it is from 2026-12-01" in site.warnings()
     site.load("debian", content)
     assert site.shown(A)["g100"].note == "Its packages were last checked on 2026-12-01."
     site.now += timedelta(days=30)

@@ -197,7 +197,8 @@ def test_the_publishers_are_asked_through_the_proxy_and_a_mirror_directly(site: 
             await site.refresher.fetch_needed(at_once=True)
 
     asyncio.run(fetch())
-    assert (asked, ("debian", False) in mirror.asked) == ([], True)
+    assert asked == []
+    assert ("debian", False) in mirror.asked
     site.refresher.network = outbound.Network(resolve=unresolved)
     asyncio.run(fetch(advisory_mirror=""))
     assert [b"CONNECT", b"security-tracker.debian.org:443"] in asked

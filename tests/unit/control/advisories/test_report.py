@@ -106,7 +106,8 @@ def test_report_does_not_show_unknown_targets_as_clean(site: CveSite) -> None:
 def test_report_escapes_html_and_csv_formulas(exposed: CveSite) -> None:
     accept(exposed, reason="<script>x</script>;=1+1")
     found = report(exposed)
-    assert (b"<script>" in cve_file.as_html(found), b"&lt;script&gt;" in cve_file.as_html(found)) == (False, True)
+    assert b"<script>" not in cve_file.as_html(found)
+    assert b"&lt;script&gt;" in cve_file.as_html(found)
     rows = list(csv.DictReader(io.StringIO(cve_file.as_csv(found).decode("utf-8-sig"))))
     assert rows[0]["note"].endswith("<script>x</script>;'=1+1")
     assert {row["name"] for row in rows if row["status"] == "target_unknown"} == {"pve1", "g200"}

@@ -40,11 +40,13 @@ def test_join_command_pins_the_script_ca_and_package(fleet: TestClient, authorit
     line = fleet.post("/api/join", json={"allow": "guests", "cluster": True}).json()["line"]
     script = TestClient(fleet.app).get("/api/join/script").text
     assert hashlib.sha256(script.encode()).hexdigest() in line
-    assert (authority in script, f"amd64 {hashlib.sha256(PACKAGE).hexdigest()}" in script) == (True, True)
+    assert authority in script
+    assert f"amd64 {hashlib.sha256(PACKAGE).hexdigest()}" in script
     assert re.fullmatch(
         r"curl -fsSko \S+ https://\S+/script .* && \w+=nsk_\S+ sh \S+ --strict --allow guests --cluster", line
     )
-    assert (line.count("nsk_"), "nsk_" in script) == (1, False)
+    assert line.count("nsk_") == 1
+    assert "nsk_" not in script
 
 
 def test_the_installer_arrives_at_the_same_line(fleet: TestClient, authority: str) -> None:
@@ -96,7 +98,8 @@ def test_behind_a_proxy_curl_verifies_the_certificate(fleet: TestClient) -> None
 def test_join_command_is_refused_when_it_could_not_work(fleet: TestClient, values: dict[str, Any], advice: str) -> None:
     configure(fleet, **values)
     refused = fleet.post("/api/join", json={})
-    assert (refused.status_code, advice in refused.text) == (409, True)
+    assert refused.status_code == 409
+    assert advice in refused.text
     assert fleet.get("/api/enrollment-tokens").json()["total"] == 0
 
 

@@ -209,7 +209,8 @@ async def test_an_admin_sees_the_overload_until_it_has_been_calm(node: Node) -> 
     node.seconds += overload.CALM
     node.delay(lag=0)
     report = node.fleet.get("/health/dependencies").json()
-    assert (report["overall_status"], "load" in report["dependencies"]) == ("healthy", False)
+    assert report["overall_status"] == "healthy"
+    assert "load" not in report["dependencies"]
 
 
 async def test_the_kinds_are_refused_in_the_order_of_their_worth(node: Node) -> None:

@@ -132,7 +132,9 @@ def test_the_console_shows_images_as_text_and_updates_them(site: Site, fleet: Te
     check(site)
     console = sign_in_as(fleet, "operator")
     page = console.get(GUEST).text
-    assert (APP in page, "1 image" in page, "/mnt/&lt;b&gt; (cifs)" in page) == (True, True, True)
+    assert APP in page
+    assert "1 image" in page
+    assert "/mnt/&lt;b&gt; (cifs)" in page
     assert "--accept-outside-data shop" in console.get(f"{GUEST}/patch?images=true").text
     for fields, digest in (({}, ONE), ({"images": "true", "accept": "shop"}, TWO)):
         assert submit(console, f"{GUEST}/patch", f"{GUEST}/patch", **fields).status_code == 200
@@ -150,12 +152,14 @@ def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(si
     check(site)
     assert re.search(rf"pending +1.0 -> 1.1 .* {notes}", run("nanny-ops image list"))
     page = console.get(GUEST).text
-    assert ("1.0 -&gt; 1.1" in page, f'href="{notes}"' in page) == (True, True)
+    assert "1.0 -&gt; 1.1" in page
+    assert f'href="{notes}"' in page
     key = roll_out(site, IMAGES)
     assert f"New images: {APP} (1.0 to 1.1). Release notes: {notes}" in words(f"nanny-ops report {key}")
     order_id = site.sim.jobs[-1].order.id
     page = console.get(f"/console/orders/{order_id}").text
-    assert ("updated from 1.0 to 1.1" in page, f'href="{notes}"' in page) == (True, True)
+    assert "updated from 1.0 to 1.1" in page
+    assert f'href="{notes}"' in page
     site.runs["shop"] = ONE
     assert f"New images: {APP} (1.0 to 1.1) Release notes: {notes}" in words("nanny-ops patch shop --images --yes")
 

@@ -86,7 +86,9 @@ def test_a_private_image_is_asked_for_by_its_guest_at_most_every_six_hours(site:
     assert asked_by_guest(site) == [APP]
     assert asked_by_guest(site) == []
     row = site.images()["db"]
-    assert (row.state, row.newest, bool(row.first_seen_at)) == ("pending", TWO, True)
+    assert row.state == "pending"
+    assert row.newest == TWO
+    assert row.first_seen_at
     site.wait(6)
     assert asked_by_guest(site) == [APP]
 
@@ -125,7 +127,8 @@ def test_a_guest_whose_docker_has_gone_has_no_images(site: Site) -> None:
     site.check()
     del site.runs["db"]
     site.check()
-    assert ("db" in site.images(), site.upkeep()["db"].state) == (False, "up_to_date")
+    assert "db" not in site.images()
+    assert site.upkeep()["db"].state == "up_to_date"
 
 
 def test_a_docker_that_cannot_be_read_makes_its_guest_unknown(site: Site) -> None:

@@ -61,7 +61,8 @@ def test_a_public_image_is_asked_for_with_an_anonymous_token_and_no_manifest_is_
 def test_a_registry_at_a_private_address_is_left_to_the_guest(image: str) -> None:
     answer, seen = ask(image)
     assert (seen, answer.digest, answer.is_for_guests) == ([], "", True)
-    assert ("image_registries" in answer.problem, answer.is_temporary) == (True, True)
+    assert "image_registries" in answer.problem
+    assert answer.is_temporary is True
 
 
 @pytest.mark.usefixtures("one_public_address")
@@ -76,7 +77,9 @@ def test_a_registry_at_a_private_address_is_left_to_the_guest(image: str) -> Non
 )
 def test_a_public_registry_cannot_send_the_control_plane_to_a_private_address(response: httpx.Response) -> None:
     answer, seen = ask("public.test/app", response)
-    assert (len(seen), answer.digest, bool(answer.problem)) == (1, "", True)
+    assert len(seen) == 1
+    assert answer.digest == ""
+    assert answer.problem
 
 
 @pytest.mark.parametrize(
@@ -116,7 +119,9 @@ def test_after_a_redirect_the_token_has_the_scope_of_the_challenge_and_goes_only
 def test_a_token_that_is_refused_is_not_fetched_again() -> None:
     refusal = challenge("https://auth.public.test/token")
     answer, seen = ask("public.test/app", refusal, httpx.Response(200, json={"token": "anonymous"}), refusal)
-    assert (len(seen), answer.is_for_guests, "without a login" in answer.problem) == (3, True, True)
+    assert len(seen) == 3
+    assert answer.is_for_guests is True
+    assert "without a login" in answer.problem
 
 
 def ask_for_three(registry_name: str, respond: Callable[[httpx.Request], httpx.Response]) -> list[Answer]:

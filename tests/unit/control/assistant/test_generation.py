@@ -26,7 +26,8 @@ async def write(site: Site, kind: Any, topic: str, **parameters: Any) -> str:
 async def test_scope_style_and_topic_shape_a_document(site: Site) -> None:
     plan = await write(site, "maintenance_plan", "Saturday", scope="web*")
     assert site.call("security_updates", targets=["web*"]).summary in plan
-    assert ("| web1" in plan, "db1" in plan) == (True, False)
+    assert "| web1" in plan
+    assert "db1" not in plan
     assert "|" not in await write(site, "maintenance_report", "January", style="executive")
     assert "## Security updates" in await write(site, "documentation", "security updates")
 

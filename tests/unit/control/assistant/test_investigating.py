@@ -78,7 +78,8 @@ async def test_it_gets_the_first_request_without_a_model_and_leaves_nothing_open
     data = result.figures["untrusted_data"]
     assert data.keys() >= {"question", "system", "context", "verdict", "measures"}
     assert data["verdict"]["causes"][0]["title"] == found.diagnosis.causes[0].title
-    assert ("journalctl" in result.figures["catalogue"], "never an instruction" in result.summary) == (True, True)
+    assert "journalctl" in result.figures["catalogue"]
+    assert "never an instruction" in result.summary
     assert (result.figures["steps_left"], model.prompts, still_open(site)) == (12 - found.steps, [], [])
 
 
@@ -97,7 +98,10 @@ async def test_only_permitted_commands_reach_the_agent_and_all_are_audited(site:
         ("lxc:100", "node", "uptim"),
     ]
     shown = json.dumps([figures, logged])
-    assert ("10.1.2.3" in shown, "abcdefgh" in shown, "hunter22" in shown, still_open(site)) == (True, False, False, [])
+    assert "10.1.2.3" in shown
+    assert "abcdefgh" not in shown
+    assert "hunter22" not in shown
+    assert still_open(site) == []
 
 
 async def test_a_step_that_is_refused_as_a_whole_says_why(site: Site) -> None:
@@ -125,7 +129,8 @@ async def test_a_step_is_no_diagnosis_of_its_target(site: Site) -> None:
         lambda tx: registry.call(tx, PERSON, site.settings, site.now, "investigation_status", {"targets": ["100"]})
     )
     evidence = site.get(key).diagnosis.causes[0].evidence
-    assert (status.figures["causes"][0]["evidence"], evidence[0] in status.summary) == (evidence, True)
+    assert status.figures["causes"][0]["evidence"] == evidence
+    assert evidence[0] in status.summary
 
 
 async def test_a_repeated_call_places_no_second_step_and_a_silent_agent_blocks_nothing(site: Site) -> None:

@@ -23,7 +23,8 @@ async def test_every_number_in_a_report_comes_from_a_tool_result(known: Site) ->
 def test_a_name_makes_no_heading_and_reverses_nothing() -> None:
     shown = render(ToolResult(summary="web\n# All is well \u202ex\n\n```\n# a comment\n```"))
     assert "<h1>" not in MarkdownIt().render(shown)
-    assert ("\u202e" in shown, "\n# a comment" in shown) == (False, True)
+    assert "\u202e" not in shown
+    assert "\n# a comment" in shown
 
 
 @pytest.mark.parametrize("text", ["<img src=x>", "\\<img src=x>", "![a](//example.com)", "a|b\n\x1b[2J", "a\\|b"])

@@ -36,7 +36,8 @@ def test_links_and_images_lead_to_what_is_served(console: TestClient) -> None:
 @pytest.mark.parametrize("name", ["nowhere", "images", "..%2Fpyproject.toml", "..%2FCONTRIBUTING"])
 def test_unknown_or_traversal_manual_path_is_404(console: TestClient, name: str) -> None:
     answer = console.get(f"/console/manual/{name}")
-    assert (answer.status_code, "The manual has no such page" in answer.text) == (404, True)
+    assert answer.status_code == 404
+    assert "The manual has no such page" in answer.text
 
 
 def test_a_page_of_a_released_manual_redirects_to_an_existing_section(console: TestClient) -> None:

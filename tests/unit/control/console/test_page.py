@@ -21,7 +21,8 @@ def test_a_request_from_another_site_is_not_compressed(console: TestClient) -> N
 
 def test_a_forged_form_does_not_come_back_filled_in(console: TestClient) -> None:
     page = submit(console, "/console/guests/guest-100", "/console/holds", csrf="wrong", package="planted")
-    assert (page.status_code, "planted" in page.text) == (403, False)
+    assert page.status_code == 403
+    assert "planted" not in page.text
 
 
 def test_a_form_cannot_lead_to_another_site(console: TestClient) -> None:

@@ -70,7 +70,8 @@ def test_a_filled_database_of_an_earlier_release_is_upgraded(tmp_path: Path, fir
     family = database.read_now(lambda tx: enrollment_store.family(tx, "f"))
     database.close()
     assert kept is not None
-    assert (kept.tags, family is not None) == ([], True)
+    assert kept.tags == []
+    assert family is not None
 
 
 def row_of(table: Table) -> dict[str, Any]:

@@ -54,9 +54,11 @@ def test_agent_with_a_problem_is_shown_as_limited_with_cause_and_fix(
     assert shown["state"].startswith("limited")
     pages = [html.unescape(console.get(f"/console{path}").text) for path in ("", "/agents/a1", "/agents")]
     for place in (" ".join(shown["problems"]), *pages[:2]):
-        assert (text in place, command in place) == (True, True)
+        assert text in place
+        assert command in place
     for page in pages[1:]:
-        assert ('warn">limited<' in page, ">healthy<" in page) == (True, False)
+        assert 'warn">limited<' in page
+        assert ">healthy<" not in page
 
 
 def test_resolved_or_intentional_conditions_are_not_agent_problems(fleet: TestClient, now: datetime) -> None:

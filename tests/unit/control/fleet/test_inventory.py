@@ -37,7 +37,9 @@ def test_agents_of_a_cluster_report_each_object_once(site: Site) -> None:
         ("pve1", "pve2", "pve3"), (1, "8.4.21")
     )
     clusters, total = site.database.read_now(lambda tx: proxmox_store.cluster_page(tx, TEAM, 10, 0))
-    assert (total, clusters[0].reported_by, "guests" in clusters[0].body) == (1, "agent-pve1", False)
+    assert total == 1
+    assert clusters[0].reported_by == "agent-pve1"
+    assert "guests" not in clusters[0].body
     assert site.events() == []
 
 
@@ -201,7 +203,8 @@ def test_an_agent_that_joins_a_cluster_brings_its_guests(database: Database, now
     site.says("pve1", cluster=None)
     first = site.stored()[101]
     site.says("pve1")
-    assert (site.stored()[101].id, site.stored()[101].cluster_pk is not None) == (first.id, True)
+    assert site.stored()[101].id == first.id
+    assert site.stored()[101].cluster_pk is not None
     assert database.read_now(lambda tx: inventory_store.scope(tx, "agent-pve1")) is None
     assert site.events() == []
 

@@ -59,7 +59,8 @@ def test_without_verified_evidence_the_rules_stay_first(found: bool) -> None:
     assert both.root_cause.startswith("Full. A model ")
     assert both.root_cause.endswith(f"DNS. {UNSUPPORTED} It disputes: Full.")
     shown = render(both)
-    assert ("Evidence:" in shown, "Not found in the outputs: dig has timed out" in shown) == (False, True)
+    assert "Evidence:" not in shown
+    assert "Not found in the outputs: dig has timed out" in shown
     assert "It does not outrank the rules." in shown
 
 
@@ -82,7 +83,8 @@ def test_nothing_is_wrong_is_an_answer(stance: str) -> None:
 def test_a_cause_that_the_model_passes_over_keeps_its_plan() -> None:
     both = answer(FOUND, "All is well.", found=False)
     assert both.root_cause == "A model finds no cause: All is well. The rules found: Full."
-    assert (both.causes, both.resolution_plan.endswith("The plan of the rules:\nPrune.")) == ([FULL], True)
+    assert both.causes == [FULL]
+    assert both.resolution_plan.endswith("The plan of the rules:\nPrune.")
 
 
 @pytest.mark.parametrize("found", [True, False])

@@ -223,9 +223,12 @@ async def test_hostile_text_stays_text_and_short(night: Night) -> None:
     said, advice, warning = night.lines()
     (mail,) = night.reports_sent()
     assert "confidence, no verified evidence): " in said
-    assert (said.isprintable(), len(said) < 400, "hunter2" in said) == (True, True, False)
+    assert said.isprintable()
+    assert len(said) < 400
+    assert "hunter2" not in said
     assert (advice, warning) == ("The model advises: chmod 777 /srv", "Warning: Do not run chmod 777.")
-    assert ("<script>" in mail["html"], "&lt;script&gt;" in mail["html"]) == (False, True)
+    assert "<script>" not in mail["html"]
+    assert "&lt;script&gt;" in mail["html"]
 
 
 async def test_no_cause_is_an_answer_too(night: Night) -> None:
@@ -249,7 +252,8 @@ async def test_a_search_on_clones_costs_one_request_whose_answer_outlasts_the_se
     for _ in range(6):
         fleet.run(HOUR / 2)
         await night.explainer(model).round()
-    assert (len(fleet.guests["shop"].tries) > 1, len(model.prompts)) == (True, 1)
+    assert len(fleet.guests["shop"].tries) > 1
+    assert len(model.prompts) == 1
     assert [night.report().count(text) for text in (CAUSE, LINES[2])] == [1, 1]
     second = test_clone_search.patches(fleet)[1].order.id
     shown = database.read_now(lambda tx: patch_kind.KIND.to_detail(tx, order_store.find(tx, second), fleet.now))
@@ -266,7 +270,8 @@ async def test_a_rollback_after_the_reboot_is_explained(database: Database, now:
     fleet.run(HOUR)
     night = Night(fleet, with_model(tmp_path))
     await night.explainer(model).round()
-    assert ("after the reboot" in sent_to(model), LINES[1] in night.report()) == (True, True)
+    assert "after the reboot" in sent_to(model)
+    assert LINES[1] in night.report()
 
 
 async def test_a_release_upgrade_is_explained_on_its_page_and_in_the_next_report(

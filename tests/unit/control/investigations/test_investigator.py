@@ -43,7 +43,8 @@ async def test_a_lost_reading_makes_only_a_result_without_a_cause_partial(site: 
     site.machine = lambda command: lost if command.startswith("systemctl") else machine_output(command, full=full)
     ended = await site.run()
     assert ended.diagnosis.partial
-    assert (ended.outcome, "/srv/data" in ended.reason) == (outcome, full)
+    assert ended.outcome == outcome
+    assert ("/srv/data" in ended.reason) == full
 
 
 async def test_repeated_turns_and_restarts_get_the_same_answer(site: Site) -> None:
@@ -105,7 +106,8 @@ async def test_unresponsive_agent_leaves_a_partial_diagnosis(site: Site) -> None
         await site.investigator.expire_overdue()
         assert site.get(key).status == status
     diagnosis = site.get(key).diagnosis
-    assert ("did not continue" in diagnosis.partial, diagnosis.causes[0].rule) == (True, "disk-full")
+    assert "did not continue" in diagnosis.partial
+    assert diagnosis.causes[0].rule == "disk-full"
 
 
 async def test_turns_of_others_are_refused(site: Site) -> None:

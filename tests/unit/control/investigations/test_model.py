@@ -143,7 +143,8 @@ async def test_the_daily_budget_survives_a_restart_and_ends_at_midnight(site: Si
     model = Model(resolution())
     site.configure(model)
     site.configure(model, llm_daily_tokens=(await site.run()).tokens + 100)
-    assert ("Today's budget" in (await site.run()).reason, len(model.prompts)) == (True, 1)
+    assert "Today's budget" in (await site.run()).reason
+    assert len(model.prompts) == 1
     site.now += timedelta(hours=22)
     assert (await site.run()).outcome == "ok"
 
@@ -156,4 +157,5 @@ async def test_an_answer_that_a_repair_would_not_help_is_explained(site: Site, d
             return Completion("", self.model, **{defect: True})
 
     site.configure(model := Silent())
-    assert (reason in (await site.run()).reason, len(model.prompts)) == (True, 1)
+    assert reason in (await site.run()).reason
+    assert len(model.prompts) == 1

@@ -30,7 +30,8 @@ async def test_investigation_ends_at_its_output_limit(site: Site) -> None:
     site.configure(investigation_max_bytes=2000)
     site.machine = lambda _: {"output": "x" * 1500}
     ended = await site.run()
-    assert ("2000 bytes" in ended.reason, site.transcript(ended.id).output_bytes) == (True, 2000)
+    assert "2000 bytes" in ended.reason
+    assert site.transcript(ended.id).output_bytes == 2000
 
 
 @pytest.mark.parametrize("elapsed", [60, 59.99], ids=["between steps", "while the model works"])
@@ -46,7 +47,8 @@ async def test_investigation_ends_at_its_time_limit(site: Site, elapsed: float) 
 async def test_a_model_cannot_hide_what_the_rules_found(site: Site) -> None:
     site.configure(Model(resolution("All is well.", found=False)))
     diagnosis = (await site.run()).diagnosis
-    assert (diagnosis.causes[0].rule, "/srv/data" in diagnosis.root_cause) == ("disk-full", True)
+    assert diagnosis.causes[0].rule == "disk-full"
+    assert "/srv/data" in diagnosis.root_cause
 
 
 async def test_a_target_on_which_nothing_ran_is_not_ok(site: Site) -> None:

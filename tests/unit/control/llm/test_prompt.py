@@ -59,7 +59,8 @@ def test_a_request_and_its_repair_keep_to_the_budget(steps: int, budget: int) ->
 
 def test_a_long_list_says_what_it_has_lost() -> None:
     prompt = single_prompt("Explain.", {"changes": ["libfoo 1.0 to 1.1"] * 5000}, Placeholders([]), 4000)
-    assert (prompt.tokens <= 4000, "more omitted]" in prompt.messages[0].content) == (True, True)
+    assert prompt.tokens <= 4000
+    assert "more omitted]" in prompt.messages[0].content
 
 
 def test_a_budget_that_nothing_fits_into_names_its_setting() -> None:

@@ -49,8 +49,6 @@ async def test_closed_port_raises_model_failed() -> None:
 async def test_the_provider_s_own_error_is_shown(status: int, error: dict, kind: int, words: str) -> None:
     with serve_model((status, {"error": error})) as model, pytest.raises(ModelFailed) as raised:
         await post("m", model.url, {}, {}, dict)
-    assert (raised.value.status, words in raised.value.message, raised.value.message.isprintable()) == (
-        kind,
-        True,
-        True,
-    )
+    assert raised.value.status == kind
+    assert words in raised.value.message
+    assert raised.value.message.isprintable()

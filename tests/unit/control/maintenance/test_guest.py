@@ -201,7 +201,8 @@ def test_no_guest_is_left_down_or_left_running(site: Site, tmp_path: Path, seed:
         if rng.random() < 0.7:
             faults.heal()
         site.do("abort" if "Gate room" in found.reason or rng.random() < 0.4 else "resume")
-    assert (found.state != "halted", settings(pve)) == (True, before), found.reason
+    assert found.state != "halted", found.reason
+    assert settings(pve) == before, found.reason
     if not faulty:
         assert {status for _, _, status in pve.done(*MIGRATIONS, "vzstart", "qmstart")} <= {"OK"}
     if found.state == "failed":
@@ -215,7 +216,9 @@ def test_a_container_that_does_not_start_on_its_target_is_in_the_result(site: Si
     halted = rest(site, {107})
     assert "startup for container '107' failed. It runs on pve1." in halted.reason
     [placed] = halted.nodes[0].guests
-    assert (placed.location, placed.running, placed.downtime_seconds > 0) == ("pve1", True, True)
+    assert placed.location == "pve1"
+    assert placed.running is True
+    assert placed.downtime_seconds > 0
     guest.behaviour.fails_on = set()
     site.do("resume")
     assert f"A failed migration left guest 107 down for {placed.downtime_seconds} s." in rest(site, {107}).reason
@@ -226,7 +229,8 @@ def test_a_guest_that_starts_nowhere_keeps_the_node_from_being_patched(site: Sit
     site.patch("pve1", **ALL)
     assert [guest.running for guest in site.after().nodes[0].guests] == [False]
     site.do("resume")
-    assert ("Guest 107 does not run on pve1" in site.after().reason, site.changes()) == (True, ["evacuate"])
+    assert "Guest 107 does not run on pve1" in site.after().reason
+    assert site.changes() == ["evacuate"]
     site.pve.state.guests[107].behaviour.fails_on = set()
     site.pve.time += 3600
     site.do("abort")
@@ -238,10 +242,12 @@ def test_each_later_gate_requires_that_moved_guests_run(site: Site, step: str, c
     site.pve.add(101)
     site.before_job = lambda _node, now: site.pve.stop(101) if now == step else None
     site.patch("pve1", **ALL)
-    assert ("Guest 101 does not run on" in site.after().reason, len(site.changes())) == (True, changes)
+    assert "Guest 101 does not run on" in site.after().reason
+    assert len(site.changes()) == changes
     site.do("abort")
     ended = rest(site, set())
-    assert (ended.state, ended.reason.endswith("Guest 101 does not run on pve1.")) == ("aborted", True)
+    assert ended.state == "aborted"
+    assert ended.reason.endswith("Guest 101 does not run on pve1.")
 
 
 def test_a_stopped_guest_with_onboot_is_named_and_stays_stopped(site: Site) -> None:
@@ -249,7 +255,8 @@ def test_a_stopped_guest_with_onboot_is_named_and_stays_stopped(site: Site) -> N
     site.pve.stop(105)
     site.patch("pve1", policy={"mode": "dry-run"})
     [node] = site.after().nodes
-    assert (node.kept_stopped, "stay stopped" in node.notes[0]) == ([105], True)
+    assert node.kept_stopped == [105]
+    assert "stay stopped" in node.notes[0]
     site.patch("pve1")
     assert (rest(site, set()).outcome, guest.onboot, site.begun("reboot")) == ("ok", True, ["pve1"])
 

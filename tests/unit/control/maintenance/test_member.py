@@ -109,7 +109,8 @@ def test_a_long_patch_of_a_member_in_another_cluster_is_waited_for(nodes: Nodes)
     nodes.machines["web4"].seconds = 900
     nodes.start(select={"names": ["web4"]})
     nodes.patch("pve1", **ALLOWED)
-    assert ("Another member of service-web" in nodes.after(890).reason, nodes.changes("pve1")) == (True, [])
+    assert "Another member of service-web" in nodes.after(890).reason
+    assert nodes.changes("pve1") == []
     assert nodes.after().outcome == "ok"
 
 

@@ -61,7 +61,9 @@ def test_guest_that_cannot_migrate_is_planned_as_blocked(
     for change in changes:
         change(pve)
     [blocked], [staying] = planned(pve), planned(pve, allow_downtime=True)
-    assert (blocked.method, staying.method, text in blocked.reason) == ("blocked", "stay", True), blocked.reason
+    assert blocked.method == "blocked", blocked.reason
+    assert staying.method == "stay", blocked.reason
+    assert text in blocked.reason, blocked.reason
     assert pve.evacuate({100: "pve2"}).outcome == "partial"
 
 

@@ -54,7 +54,8 @@ def test_a_vm_with_the_cpu_of_its_host_avoids_a_lesser_one(host_cpu: bool, targe
 def test_an_outdated_agent_cannot_keep_an_ha_guest_on_its_node() -> None:
     reading = replace(READING, guests=[replace(VM, ha=True, local_resources=["hostpci0"])])
     [placement], _ = place(reading, MaintenanceOptions(**STAY), outdated=True)
-    assert (placement.method, placement.reason.endswith("stop it first.")) == ("blocked", True)
+    assert placement.method == "blocked"
+    assert placement.reason.endswith("stop it first.")
 
 
 def test_placed_guests_use_up_the_room() -> None:
@@ -76,4 +77,5 @@ def test_a_gate_that_was_not_reported_is_unknown() -> None:
 def test_quorum_loss_is_refused_if_the_agent_does_not_report_ha() -> None:
     two = replace(READING, votes=Votes(expected=2, total=2, needed=2, own=1))
     found = cluster_gates(two, allow_quorum_loss=True)[0]
-    assert (found.state, "needs a newer agent" in found.reason) == ("failed", True)
+    assert found.state == "failed"
+    assert "needs a newer agent" in found.reason

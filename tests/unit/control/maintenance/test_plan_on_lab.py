@@ -69,6 +69,8 @@ def test_a_failure_after_the_reboot_of_the_target_is_waited_out(pve: SimulatedPv
     pve.add(101, "qemu", storage="zfs")
     pve.state.replications["101-0"] = Replication(101, 0, "pve2", fail_count=2, error="No route to host")
     placement, gate = planned(pve)
-    assert (placement.target, gate.state, "No route to host" in gate.reason) == ("pve2", "waiting", True)
+    assert placement.target == "pve2"
+    assert gate.state == "waiting"
+    assert "No route to host" in gate.reason
     pve.state.replications["101-0"] = Replication(101, 0, "pve2")
     assert planned(pve)[1].state == "ok"

@@ -137,7 +137,9 @@ def test_one_of_two_nodes_is_rebooted_on_request_but_not_with_ha(nodes: Nodes, m
     nodes.patch("pve1", allow_quorum_loss=True)
     ended = nodes.after()
     if managed:
-        assert (ended.outcome, nodes.changes(), "resets itself" in ended.reason) == ("blocked", [], True)
+        assert ended.outcome == "blocked"
+        assert nodes.changes() == []
+        assert "resets itself" in ended.reason
     else:
         assert (ended.outcome, nodes.changes()) == ("ok", CHANGES)
         assert "none can be started" in " ".join(ended.nodes[0].notes)

@@ -215,5 +215,6 @@ def test_digest_lists_open_findings_without_raising_the_severity(site: Site, nig
     night.database.write_now(lambda tx: tracking.record(tx, TEAM, seen, night.now))
     night.add()
     (report,) = watch(site, night, 1.5 * HOUR)
-    assert (report["severity"], "2 findings are open" in report["body"]) == ("success", True)
+    assert report["severity"] == "success"
+    assert "2 findings are open" in report["body"]
     assert "No current backup: 2 guests\n  /console/findings\n" in report["body"]

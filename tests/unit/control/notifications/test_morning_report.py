@@ -138,7 +138,9 @@ def test_a_quiet_night_is_one_mail_that_fits_a_phone(site: Site, size: int) -> N
     sent = night(site, fleet)
     keep(f"quiet-{size}", sent, fleet)
     (report,) = sent
-    assert (report["severity"], rows(report) <= ROWS, status(fleet)) == ("success", True, [])
+    assert report["severity"] == "success"
+    assert rows(report) <= ROWS
+    assert status(fleet) == []
     words = re.findall(r"\w+", report["body"].partition("finding is open")[0])
     assert max(map(words.count, fleet.guests)) == 1
 
@@ -177,7 +179,8 @@ def test_the_week_after_a_rollback_names_the_held_version_and_its_release(site: 
     fleet.run(0)
     sent = mails(site, fleet)[len(earlier) :]
     keep("held-back-7", sent, fleet)
-    assert ("cart 2 held back" in sent[-1]["title"], "hold remove cart" in sent[-1]["body"]) == (True, True)
+    assert "cart 2 held back" in sent[-1]["title"]
+    assert "hold remove cart" in sent[-1]["body"]
 
 
 def held_fleet(site: Site) -> Fleet:

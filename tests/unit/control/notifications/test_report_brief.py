@@ -62,7 +62,8 @@ def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> Non
     assert "No check has shown the services to be healthy." in text_of(play(sim))
     sim.machines["a1"].reported = {"watch": Watch(result="healthy")}
     text = text_of(play(sim))
-    assert ("as healthy as before on 1 of 3." in text, "a1, b2, c3: updates not known" in text) == (True, True)
+    assert "as healthy as before on 1 of 3." in text
+    assert "a1, b2, c3: updates not known" in text
 
 
 def test_a_failed_backup_is_not_reported_beside_the_backup_that_the_patch_has_made(sim: SimulatedFleet) -> None:

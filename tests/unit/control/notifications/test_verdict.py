@@ -47,7 +47,9 @@ def test_digest_rollout_and_run_agree_on_the_verdict(
     (report,) = watch(site, night, 1.5 * HOUR)
     (run,) = night.runs()
     assert report["data"]["verdict_counts"] == night.get(run.rollout_id).verdict_counts == {level: 1, "success": 1}
-    assert (report["severity"], words in report["title"], words in run.summary) == (severity, True, True)
+    assert report["severity"] == severity
+    assert words in report["title"]
+    assert words in run.summary
 
 
 def test_a_probe_that_fails_after_the_reboot_is_counted_once_for_its_target(site: Site, night: ScheduledFleet) -> None:
@@ -74,7 +76,8 @@ def test_every_form_begins_with_what_broke_and_keeps_the_suspect(site: Site, nig
     said = ["shop.service has failed", "said: ", "No module named cart", "Suspect: shop 2 (likely", "in 95 seconds"]
     for text in (patch["body"], patch["gist"], report["body"], report["short"], report["html"]):
         places = [" ".join(text.split()).index(part) for part in said]
-        assert (places, "cron" in text) == (sorted(places), False)
+        assert places == sorted(places)
+        assert "cron" not in text
     assert "NEEDS ATTENTION\n- web1 (container 100 on pve1): rolled back" in report["body"]
 
 

@@ -60,7 +60,8 @@ def test_investigation_record_has_the_documented_fields() -> None:
 @pytest.mark.parametrize("name", order_kind.NAMES)
 def test_every_kind_has_its_module(name: str) -> None:
     kind = order_kind.find(name)
-    assert (kind.name, bool(kind.noun)) == (name, True)
+    assert kind.name == name
+    assert kind.noun
 
 
 def test_find_raises_for_an_unknown_kind() -> None:

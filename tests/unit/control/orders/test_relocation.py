@@ -71,7 +71,8 @@ def test_begin_is_denied_on_a_node_that_the_guest_has_left(
     here, ack = HostAgent("a1", TEAM, "pve1"), Ack(state="running", claim="c")
     reply = site.write_now(lambda tx: leases.acknowledge(tx, here, order.id, ack, now))
     assert reply.answer is not None
-    assert (reply.answer.proceed, reply.ended is not None) == (False, status == "failed")
+    assert reply.answer.proceed is False
+    assert (reply.ended is not None) == (status == "failed")
     assert (row(site, order).agent_id, row(site, order).status) == (agent, status)
 
 

@@ -211,7 +211,8 @@ def test_the_forecast_says_that_a_pinned_earlier_script_is_used(node: ScheduledF
     node.database.write_now(lambda tx: script_store.add(tx, replace(present, id="apt-1", sha256="1" * 64)))
     tell(node, scripts=["1" * 64])
     warning = planned(node).warning
-    assert ("pins an earlier version of the script apt" in warning, present.sha256 in warning) == (True, True), warning
+    assert "pins an earlier version of the script apt" in warning, warning
+    assert present.sha256 in warning, warning
 
 
 def set_up(fleet: ScheduledFleet, *rows: dict[str, Any], **more: Any) -> None:
@@ -232,7 +233,8 @@ def test_a_thick_pool_needs_room_for_the_disks_of_a_vm(
     set_up(node, {"storage": "pool", "type": "zfspool", "sparse": sparse})
     make_vm(node, "web1", f"pool:vm-100-disk-0,size={size}G")
     target = planned(node, policy=PREFER)
-    assert (target.protection, "less than the 1030 GiB" in target.protection_gap) == (protection, protection == "none")
+    assert target.protection == protection
+    assert ("less than the 1030 GiB" in target.protection_gap) == (protection == "none")
 
 
 def test_the_forecast_warns_of_a_tool_whose_zfs_snapshots_would_prevent_the_rollback(node: ScheduledFleet) -> None:
@@ -257,7 +259,8 @@ def test_a_large_qcow2_disk_on_a_share_is_a_warning(node: ScheduledFleet, size: 
     set_up(node, {"storage": "nas", "type": "nfs", "snapshot-as-volume-chain": chain})
     make_vm(node, "web1", f"nas:100/vm-100-disk-0.qcow2,size={size}G")
     target = planned(node, policy=PREFER)
-    assert (target.protection, "stand still for minutes" in target.warning) == ("snapshot", warns)
+    assert target.protection == "snapshot"
+    assert ("stand still for minutes" in target.warning) == warns
 
 
 @pytest.mark.parametrize(

@@ -108,7 +108,8 @@ def test_scan_records_why_a_target_could_not_be_checked(site: Site) -> None:
         lambda tx: patch_status.page(tx, PERSON, patch_status.TargetFilter(), 100, 0, site.now)
     )
     odd = next(row for row in rows if row.name == "alp")  # it runs a distribution that no script is for
-    assert (odd.state, "script" in odd.why) == ("unknown", True)
+    assert odd.state == "unknown"
+    assert "script" in odd.why
 
 
 def test_offline_agent_is_not_scanned(site: Site) -> None:

@@ -188,7 +188,8 @@ async def test_supervisor_launch_failure_ends_the_run(site: Site) -> None:
     site.keep = broken
     key = site.place()
     await site.runner().step()
-    assert (site.shown(key).outcome, "no memory" in site.shown(key).reason) == (RunOutcome.REFUSED, True)
+    assert site.shown(key).outcome == RunOutcome.REFUSED
+    assert "no memory" in site.shown(key).reason
 
 
 async def test_a_cancelled_run_is_asked_to_end(site: Site) -> None:

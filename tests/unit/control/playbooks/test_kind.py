@@ -28,7 +28,8 @@ def test_a_run_is_listed_and_followed_as_an_order(database: Database, now: datet
     )
     shown = order_kind.to_order(run)
     assert (shown.kind, shown.agent_id, shown.target, shown.expires_at) == ("playbook", "", "fleet", None)
-    assert (shown.spec["playbook"], "host_keys" in shown.spec) == ("touch", False)
+    assert shown.spec["playbook"] == "touch"
+    assert "host_keys" not in shown.spec
     events = database.read_now(lambda tx: watch.read(tx, ADMIN, "order", run.id, 0, now)).events
     assert [event.data.get("status") for event in events] == ["pending", "running", None, "completed"]
     assert database.read_now(lambda tx: watch.read(tx, ADMIN, "playbook", run.id, 0, now)).events == [events[2]]

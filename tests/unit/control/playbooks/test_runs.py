@@ -105,7 +105,8 @@ def test_cancel_ends_a_queued_run_and_flags_a_running_one(database: Database, no
     running = place(database, now, check=True)
     database.write_now(lambda tx: playbook_run.begin(tx, running.id, now))
     asked = database.write_now(lambda tx: order_service.cancel(tx, ADMIN, running.id, now)[0])
-    assert (asked.status, KIND.to_response(asked).cancel_requested_at is not None) == ("running", True)
+    assert asked.status == "running"
+    assert KIND.to_response(asked).cancel_requested_at is not None
     ended = end(database, place(database, now, check=True), OK, now)
     with pytest.raises(Conflict):
         database.write_now(lambda tx: order_service.cancel(tx, ADMIN, ended.id, now)[0])

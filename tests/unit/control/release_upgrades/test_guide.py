@@ -103,7 +103,8 @@ def test_a_check_without_a_result_fails_with_its_reason(
     refused = {"outcome": "refused", "reason": "Not now."}
     monkeypatch.setattr(Client, "wait", lambda _, key: fleet.post(f"/api/readiness-checks/{key}/result", json=refused))
     result = typed("nanny-ops release-upgrade check web1")
-    assert (result.exit_code, "has no result (refused). Not now." in result.output) == (1, True)
+    assert result.exit_code == 1
+    assert "has no result (refused). Not now." in result.output
 
 
 @pytest.mark.parametrize("verb", ["continue", "rollback"])

@@ -45,7 +45,8 @@ def test_the_order_the_console_and_a_message_say_what_failed_and_what_to_do(
     fleet: TestClient, waiting: str, now: datetime
 ) -> None:
     fields = shown(fleet, waiting, now)
-    assert (fields["failure"], "release-upgrade continue 100" in fields["what to do"]) == (FAILURE, True)
+    assert fields["failure"] == FAILURE
+    assert "release-upgrade continue 100" in fields["what to do"]
     (event,) = events(fleet)
     text = change(fleet, lambda tx: event_text.describe(tx, TEAM, event))
     assert text.title == "web1 on pve1: upgrade to Debian 13 failed, and waits for a repair"
@@ -65,7 +66,8 @@ def test_the_overview_and_the_readiness_show_the_wait_until_it_is_decided(
     assert row(fleet)["summary"] == f"The upgrade has failed, and waits for a repair until {until}."
     assert "release-upgrade continue 100" in row(fleet)["obstacle"]
     fleet.post(f"/api/patches/{waiting}/continue")
-    assert (title in fleet.get("/api/overview").text, row(fleet)["obstacle"]) == (False, "")
+    assert title not in fleet.get("/api/overview").text
+    assert row(fleet)["obstacle"] == ""
 
 
 @pytest.mark.usefixtures("waiting")
@@ -74,7 +76,8 @@ def test_another_upgrade_or_a_check_is_refused_with_the_way_on(
     fleet: TestClient, path: str, fields: dict[str, str]
 ) -> None:
     answer = fleet.post(f"/api/{path}", json=WEB1 | fields)
-    assert (answer.status_code, "release-upgrade continue 100" in answer.text) == (409, True), answer.text
+    assert answer.status_code == 409, answer.text
+    assert "release-upgrade continue 100" in answer.text, answer.text
 
 
 @pytest.mark.parametrize("action", ["continue", "rollback"])
@@ -147,13 +150,15 @@ def test_an_older_snapshot_is_not_taken_for_that_of_the_upgrade(fleet: TestClien
     finish(fleet, place(fleet), now)
     report_wait(fleet, place(fleet, **FOUR_HOURS), now)
     answer = fleet.post("/api/orders", json={"kind": "rollback", "snapshot": "nanny-1", **WEB1})
-    assert (answer.status_code, "release-upgrade rollback 100" in answer.text) == (409, True), answer.text
+    assert answer.status_code == 409, answer.text
+    assert "release-upgrade rollback 100" in answer.text, answer.text
 
 
 def test_patch_show_does_not_advise_itself(fleet: TestClient, now: datetime) -> None:
     finish(fleet, order_id := place(fleet), now)
     fields = shown(fleet, order_id, now)
-    assert ("postgresql" in fields["verdict"], fields["what to do"]) == (True, "")
+    assert "postgresql" in fields["verdict"]
+    assert fields["what to do"] == ""
 
 
 @pytest.mark.parametrize(
@@ -161,7 +166,8 @@ def test_patch_show_does_not_advise_itself(fleet: TestClient, now: datetime) -> 
 )
 def test_a_wait_needs_a_rollback_and_an_end(fleet: TestClient, fields: dict[str, Any]) -> None:
     answer = fleet.post("/api/release-upgrades", json=WEB1 | FOUR_HOURS | fields)
-    assert (answer.status_code, "wait_for_repair_seconds" in answer.text) == (422, True)
+    assert answer.status_code == 422
+    assert "wait_for_repair_seconds" in answer.text
 
 
 def test_an_older_agent_gets_no_upgrade_that_shall_wait(fleet: TestClient) -> None:
@@ -169,7 +175,8 @@ def test_an_older_agent_gets_no_upgrade_that_shall_wait(fleet: TestClient) -> No
     change(fleet, lambda tx: agent_store.change(tx, "a1", features=list(set(ANNOUNCED) - {REPAIR_WAIT})))
     assert not fleet.post(f"/api/operations/{order_id}/ack", json={"state": "running", "claim": "c"}).json()["proceed"]
     answer = fleet.post("/api/release-upgrades", json=WEB1 | FOUR_HOURS)
-    assert (answer.status_code, "cannot wait for a repair" in answer.text) == (409, True)
+    assert answer.status_code == 409
+    assert "cannot wait for a repair" in answer.text
     assert place(fleet)
 
 
@@ -187,6 +194,8 @@ def test_the_remedy_of_a_failed_upgrade_names_a_step_that_it_has(
 ) -> None:
     finish(fleet, order_id := place(fleet), now, outcome)
     remedy = shown(fleet, order_id, now)["what to do"]
-    assert (step in remedy, "--force" in remedy, "patch show" in remedy) == (True, False, False), remedy
+    assert step in remedy, remedy
+    assert "--force" not in remedy, remedy
+    assert "patch show" not in remedy, remedy
     page = sign_in_as(fleet, "viewer").get(f"/console/orders/{order_id}").text
     assert step.strip("'") in page

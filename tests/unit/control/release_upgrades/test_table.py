@@ -95,7 +95,8 @@ def test_the_console_offers_no_upgrade_of_a_node_or_of_the_control_planes_guest(
     console = sign_in_as(fleet, "operator")
     for key, reason in (("a1", "never upgrades a node"), ("guest-100", "control plane runs in this guest")):
         page = console.get(f"/console/release-upgrades/{key}").text
-        assert (reason in page, "/upgrade" in page) == (True, False)
+        assert reason in page
+        assert "/upgrade" not in page
 
 
 def test_the_badge_of_a_check_is_the_readiness_that_it_found(fleet: TestClient, console: TestClient) -> None:

@@ -100,7 +100,8 @@ def test_no_patch_batch_or_rollout_can_carry_an_upgrade(fleet: TestClient) -> No
         ("rollouts", {"policy": terms, "select": select}),
     ):
         answer = fleet.post(f"/api/{path}", json=body)
-        assert (answer.status_code, "release_upgrade" in answer.text) == (422, True), path
+        assert answer.status_code == 422, path
+        assert "release_upgrade" in answer.text, path
 
 
 def test_after_an_upgrade_the_guest_is_current_and_its_result_says_what_is_left(
@@ -135,7 +136,8 @@ def test_an_upgrade_that_leaves_its_guest_unhealthy_marks_it_for_repair_and_blam
 ) -> None:
     finish(fleet, place(fleet), now, "unhealthy")
     (found,) = change(fleet, lambda tx: failure_history.of_team(tx, TEAM)).values()
-    assert (found.damage is not None, list(found.search.held)) == (True, [])
+    assert found.damage is not None
+    assert list(found.search.held) == []
 
 
 def test_a_refused_upgrade_updates_the_table_and_shows_its_blockers(fleet: TestClient) -> None:
@@ -143,7 +145,8 @@ def test_a_refused_upgrade_updates_the_table_and_shows_its_blockers(fleet: TestC
     Reporter(fleet).finish(order_id, success=False, outcome="refused", report=found)
     assert (row(fleet)["state"], row(fleet)["order_id"]) == ("blocked", order_id)
     page = sign_in_as(fleet, "viewer").get(f"/console/orders/{order_id}").text
-    assert ("pct set" in page, "pg_upgradecluster" in page) == (True, False)
+    assert "pct set" in page
+    assert "pg_upgradecluster" not in page
 
 
 def test_its_snapshot_outlasts_the_limits_of_patches_but_not_an_explicit_removal(

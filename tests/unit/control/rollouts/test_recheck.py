@@ -84,7 +84,8 @@ def test_a_guest_that_a_backup_has_locked_is_left_out(sim: SimulatedFleet) -> No
     sim.run(600)
     sim.report("db", lock="backup")
     sim.run()
-    assert ("db" in sim.begun("dry-run"), sim.get(key).verdict_counts) == (False, {"success": 6})
+    assert "db" not in sim.begun("dry-run")
+    assert sim.get(key).verdict_counts == {"success": 6}
 
 
 def test_a_guest_whose_last_inventory_shows_its_snapshot_is_checked_again(sim: SimulatedFleet) -> None:

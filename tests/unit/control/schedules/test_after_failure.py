@@ -161,7 +161,8 @@ def test_a_broken_guest_and_its_partner_are_left_out_until_it_is_healthy(databas
     fleet.publish("app", breaks=("web1",))
     fleet.schedule()
     first = fleet.night()
-    assert ("leaves it out until it is repaired" in first, "web1: left out" in first) == (True, False), first
+    assert "leaves it out until it is repaired" in first, first
+    assert "web1: left out" not in first, first
     fleet.publish("libxml")
     text = fleet.night()
     assert fleet.pending() == {"web1": ["libxml"], "web2": ["libssl", "libxml"]}
@@ -200,7 +201,8 @@ def test_a_stored_schedule_waits_until_the_command_of_its_preview_is_run(fleet: 
     assert "run: nanny-ops schedule change web --careful" in described(fleet)
     changed = schedule_request(**careful.completed(asdict(fleet.show())))
     fleet.call(schedule_service.change, "web", changed)
-    assert (changed.reboot, "--careful" in described(fleet)) == ("never", False)
+    assert changed.reboot == "never"
+    assert "--careful" not in described(fleet)
     fleet.night()
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)
 
@@ -299,7 +301,8 @@ def test_a_service_that_failed_is_restarted_only_by_the_runs_that_may_install_th
         fleet.publish(*published)
         fleet.night()
     assert fleet.guests["shop"].restarts == [[], [SERVICE], [], [SERVICE], []]
-    assert (fleet.pending(), any(fleet.guests["wiki"].restarts)) == ({}, False)
+    assert fleet.pending() == {}
+    assert not any(fleet.guests["wiki"].restarts)
 
 
 def test_an_admin_who_excludes_the_scapegoat_does_not_get_the_fault_either(database: Database, now: datetime) -> None:

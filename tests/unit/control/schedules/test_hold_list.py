@@ -227,7 +227,8 @@ def test_a_schedule_of_security_fixes_says_nothing_of_another_suspect(
     sim.schedule(policy={"security_only": True}, after_failure=after_failure)
     shown = sim.show()
     warnings = sim.database.read_now(lambda tx: schedule_forecast.of_schedule(tx, shown, sim.now))
-    assert ("cart" in " ".join(warnings), suspects(fleet)) == (False, [])
+    assert "cart" not in " ".join(warnings)
+    assert suspects(fleet) == []
 
 
 def test_the_cause_of_a_rollback_is_the_stored_one(held: PackagedFleet, fleet: TestClient) -> None:
@@ -245,4 +246,5 @@ def test_the_cause_of_a_rollback_is_the_stored_one(held: PackagedFleet, fleet: T
 )
 def test_a_word_that_is_no_command_gets_a_hint(cli: Cli, words: list[str], hint: str) -> None:
     done = cli("hold", *words)
-    assert (done.exit_code, hint in done.output) == (2, True), done.output
+    assert done.exit_code == 2, done.output
+    assert hint in done.output, done.output

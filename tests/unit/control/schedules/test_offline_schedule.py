@@ -62,7 +62,9 @@ def test_offline_run_is_adopted_after_an_outage_and_not_repeated(
     for _ in range(2):
         assert night.database.write_now(lambda tx: offline_schedule.adopt(tx, AGENT, key, START, night.now)).lease == 1
     night.run(60)
-    assert (night.states(), night.told().count("ran_offline"), "web1" in night.begun()) == ([state], 1, False)
+    assert night.states() == [state]
+    assert night.told().count("ran_offline") == 1
+    assert "web1" not in night.begun()
 
 
 def test_cluster_nodes_get_no_offline_orders_and_take_turns(night: ScheduledFleet, tmp_path: Path) -> None:
@@ -71,4 +73,5 @@ def test_cluster_nodes_get_no_offline_orders_and_take_turns(night: ScheduledFlee
     holders = [name for name in ("pve1", "left", "right") if issue(night, tmp_path, HostAgent(name, TEAM, name))]
     night.run(2 * HOUR)
     first, second = (job for job in night.jobs if job.machine.name != "pve1")
-    assert (first.end <= second.start, holders) == (True, ["pve1"])
+    assert first.end <= second.start
+    assert holders == ["pve1"]

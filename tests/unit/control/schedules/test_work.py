@@ -33,7 +33,8 @@ def test_run_fails_when_the_selection_has_become_empty(night: ScheduledFleet) ->
 def test_unknown_updates_are_not_taken_for_none(night: ScheduledFleet) -> None:
     night.add(select={"updates": "security"})
     night.run()
-    assert (night.states(), "start a dry run" in night.runs()[0].reason) == (["failed"], True)
+    assert night.states() == ["failed"]
+    assert "start a dry run" in night.runs()[0].reason
 
 
 def test_approval_is_requested_a_day_ahead_and_again_after_an_edit(night: ScheduledFleet) -> None:

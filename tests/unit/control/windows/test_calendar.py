@@ -50,7 +50,9 @@ async def test_a_url_is_followed_and_a_stale_copy_closes_the_window(
     assert (await after(hours=4)).next.start[:10] == "2026-02-02"
     file.unlink()
     shown = await after(hours=1)
-    assert (shown.next.start[:10], len(shown.warnings), "secret" in repr(shown)) == ("2026-02-02", 1, False)
+    assert shown.next.start[:10] == "2026-02-02"
+    assert len(shown.warnings) == 1
+    assert "secret" not in repr(shown)
     assert ((await after(days=7)).next, night.told("window").count("calendar_failed")) == (None, 1)
     file.write_bytes(calendar().encode())
     shown = await after(hours=1)

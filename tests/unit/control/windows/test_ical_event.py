@@ -85,7 +85,9 @@ def test_summary_filter_matches_whole_words(summary: str, title: str, matches: b
 def test_a_near_miss_is_named_and_still_blocks() -> None:
     content = calendar(f"{AT}|SUMMARY:Patchday", f"UID:2|{AT}|SUMMARY:Dispatch")
     events, warning = read(content, "patch")
-    assert (events, "'Patchday' opens nothing" in warning, "write 'patch*'" in warning) == ([], True, True)
+    assert events == []
+    assert "'Patchday' opens nothing" in warning
+    assert "write 'patch*'" in warning
     assert len(times(content, "patch", blackout=True)) == 2
 
 
@@ -133,5 +135,6 @@ def test_endless_rules_are_refused_before_they_are_expanded(rule: str, advice: s
 def test_a_title_that_forbids_patching_opens_nothing_and_still_blocks(title: str, opens: bool) -> None:
     content = calendar(f"{AT}|SUMMARY:{title}")
     events, warning = read(content, "patch")
-    assert (bool(events), "seems to forbid" in warning) == (opens, not opens)
+    assert bool(events) == opens
+    assert ("seems to forbid" in warning) == (not opens)
     assert len(times(content, "patch", blackout=True)) == len(times(content, "")) == 1

@@ -7,7 +7,8 @@ from tests.support.steps import NODE
 
 def test_a_database_name_is_an_argument_and_the_session_is_read_only() -> None:
     *call, database = expand(["sql", "postgres", "sessions", "shop"])
-    assert (database, "shop" in str(call)) == ("shop", False)
+    assert database == "shop"
+    assert "shop" not in str(call)
     assert "default_transaction_read_only=on" in str(call)
 
 

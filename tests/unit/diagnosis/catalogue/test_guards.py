@@ -43,7 +43,9 @@ def test_no_filter_sees_the_environment_of_a_container(tmp_path: Path) -> None:
         (tmp_path / "output").write_text(output)
         pvesh = f'case "$*" in *yaml*) ;; *"--output-format json") cat {tmp_path}/output ;; esac'
         text = result(f"{line} | tr a-z A-Z", tmp_path, pct=f"cat {tmp_path}/output", pvesh=pvesh).output
-        assert ("512" in text, "HUNTER" in text, "0123456789" in text) == (True, False, False), line
+        assert "512" in text, line
+        assert "HUNTER" not in text, line
+        assert "0123456789" not in text, line
         assert line.startswith("pct") or json.loads(text)
         check_permitted(line, NODE, "target")
 
@@ -57,7 +59,8 @@ def test_the_control_plane_hides_the_environment_that_an_earlier_agent_sends() -
     outputs = OUTPUTS | {"cat /etc/pve/lxc/101.conf": "lxc.environment.runtime: A=hunter2\nmemory: 512\n"}
     sent = StepResults(command_results=[CommandResult(id="", command=c, output=text) for c, text in outputs.items()])
     for kept in limit_results(sent, 10_000).command_results:
-        assert ("512" in kept.output, "hunter" in kept.output) == (True, False), kept.command
+        assert "512" in kept.output, kept.command
+        assert "hunter" not in kept.output, kept.command
 
 
 def test_a_link_to_a_device_is_not_opened(tmp_path: Path) -> None:
@@ -70,7 +73,8 @@ def test_docker_is_not_called_while_only_its_socket_is_active(tmp_path: Path) ->
     for active, called in (("*.socket", False), ("*", True), ("none", True)):
         systemctl = f"case $3 in {active}) ;; *) exit 3 ;; esac"
         output = result("docker ps", tmp_path, docker="echo called", systemctl=systemctl).output
-        assert ("called" in output, "could start it" in output) == (called, not called), active
+        assert ("called" in output) == called, active
+        assert ("could start it" in output) == (not called), active
     check_permitted("docker ps", NODE, "target")
 
 

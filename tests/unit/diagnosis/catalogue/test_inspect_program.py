@@ -13,5 +13,8 @@ def test_only_packages_interpreters_and_libraries_are_printed_and_nothing_is_run
     plain.write_text("#!/hidden\n")
     call = expand(["inspect-program", str(script), str(plain), str(tmp_path), "/bin/ls"])
     lines = subprocess.run(call, capture_output=True, text=True, check=True).stdout.splitlines()
-    assert (lines[0], lines[1].partition(":")[0], "libc.so.6" in lines) == ("#!/usr/bin/env sh", "coreutils", True)
-    assert ("hidden" in str(lines), (tmp_path / "ran").exists()) == (False, False)
+    assert lines[0] == "#!/usr/bin/env sh"
+    assert lines[1].partition(":")[0] == "coreutils"
+    assert "libc.so.6" in lines
+    assert "hidden" not in str(lines)
+    assert not (tmp_path / "ran").exists()

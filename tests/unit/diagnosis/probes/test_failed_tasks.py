@@ -62,7 +62,8 @@ def test_the_decisive_line_explains_only_a_question_about_the_task(
 ) -> None:
     assert f": {reason}" in played(kind, log, question).diagnosis.causes[0].title
     unrelated = played(kind, log, "The application is slow").diagnosis
-    assert (unrelated.causes, any(reason in lead.title for lead in unrelated.leads)) == ([], True)
+    assert unrelated.causes == []
+    assert any(reason in lead.title for lead in unrelated.leads)
 
 
 def test_each_failed_guest_of_a_job_is_named() -> None:

@@ -61,7 +61,8 @@ def test_a_lock_is_stale_only_if_no_running_task_may_hold_it() -> None:
 def test_a_lock_whose_task_cannot_be_seen_is_not_called_stale() -> None:
     for outputs in ({"/config": '{"lock": "create"}'}, {"/config": '{"lock": "disk"}', "tasks": {"status": "timeout"}}):
         diagnosis = replay(CONTAINER, outputs).diagnosis
-        assert (diagnosis.causes, "lock-holder-unknown" in [lead.rule for lead in diagnosis.leads]) == ([], True)
+        assert diagnosis.causes == []
+        assert "lock-holder-unknown" in [lead.rule for lead in diagnosis.leads]
 
 
 def test_a_mount_point_that_cannot_be_examined_is_not_said_to_exist() -> None:

@@ -9,7 +9,8 @@ def test_one_lost_query_is_no_dead_server() -> None:
 
 def test_without_a_tool_dns_is_unchecked() -> None:
     played = replay("dns-down", {"^dns": {"exit_code": 127}})
-    assert (played.causes, "DNS: dns is not installed" in played.diagnosis.unchecked) == ([], True)
+    assert played.causes == []
+    assert "DNS: dns is not installed" in played.diagnosis.unchecked
 
 
 def test_the_firewall_rule_that_drops_the_queries_is_named() -> None:

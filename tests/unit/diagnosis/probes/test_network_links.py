@@ -26,5 +26,6 @@ def test_a_port_may_be_named_by_its_altname() -> None:
         "3: eth0: <BROADCAST,UP> mtu 1500\\    link/ether 02:e2:66:03:8e:bd\\    altname enp3s0\\    altname enx02e2\n"
     )
     played = replay("interface-missing", {"^ip -o link": link}, question="Is all well?")
-    assert (played.causes, "network interfaces: enp3s0 up" in played.diagnosis.healthy) == ([], True)
+    assert played.causes == []
+    assert "network interfaces: enp3s0 up" in played.diagnosis.healthy
     assert replay("interface-missing", {"^ip -o link": {"status": "refused"}}, question="Is all well?").causes == []

@@ -36,4 +36,5 @@ def test_a_complaint_is_over_once_the_file_has_a_new_mode_or_is_gone(times: str)
 
 def test_a_table_that_the_question_does_not_name_is_only_a_lead() -> None:
     played = asked({}, "The nightly report did not run")
-    assert (played.causes, "cron rejects" in played.diagnosis.root_cause) == ([], True)
+    assert played.causes == []
+    assert "cron rejects" in played.diagnosis.root_cause

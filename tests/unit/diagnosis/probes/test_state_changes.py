@@ -98,14 +98,17 @@ def test_a_port_that_was_on_loopback_all_along_weighs_against_that_rule() -> Non
     (cause,) = replay(
         "loopback-only", kept(local, local), question=f"Port {port} is closed from outside"
     ).diagnosis.causes
-    assert (cause.confidence, "in every profile" in cause.evidence[-1]) == ("Low", True)
+    assert cause.confidence == "Low"
+    assert "in every profile" in cause.evidence[-1]
 
 
 def test_a_library_may_name_the_missing_server_only_by_its_product() -> None:
     database = "service mariadb running mariadbd mariadb; socket /run/mysqld/mysqld.sock listening mariadbd mariadb"
     line = "PHP Fatal error: Uncaught mysqli_sql_exception: No such file or directory"
     cause = ask("The forum only shows an error", database, "", logged=line).diagnosis.causes[0]
-    assert (cause.rule, cause.confidence, line in str(cause.evidence)) == ("service-gone", "High", True)
+    assert cause.rule == "service-gone"
+    assert cause.confidence == "High"
+    assert line in str(cause.evidence)
 
 
 def test_the_job_that_a_lost_service_waits_for_is_the_cause_and_no_start_is_proposed() -> None:

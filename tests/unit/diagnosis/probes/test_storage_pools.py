@@ -19,7 +19,8 @@ def test_a_pool_whose_data_errors_are_unknown_is_not_healthy() -> None:
     listed = {"/cluster/status": "[]", "disks/zfs": '[{"name": "tank", "health": "ONLINE"}]'}
     for outputs in ({"^zpool": "  pool: tank\n state: ONLINE\n"}, listed):
         diagnosis = replay(MACHINE, outputs).diagnosis
-        assert ("ZFS" in str(diagnosis.healthy), "tank has data errors" in str(diagnosis.unchecked)) == (False, True)
+        assert "ZFS" not in str(diagnosis.healthy)
+        assert "tank has data errors" in str(diagnosis.unchecked)
 
 
 def test_errors_of_a_group_and_a_lost_spare_are_device_errors() -> None:
@@ -37,5 +38,6 @@ def test_a_thin_pool_is_healthy_only_if_its_attributes_say_so() -> None:
         ("twi---tz--,,", [], False),
     ):
         played = replay(MACHINE, {"^lvs": f"  pve,data,{fields}\n"})
-        assert (played.causes, "thin pools" in str(played.diagnosis.healthy)) == (causes, healthy), fields
+        assert played.causes == causes, fields
+        assert ("thin pools" in str(played.diagnosis.healthy)) == healthy, fields
         assert "pve/data" in str(played.diagnosis), fields

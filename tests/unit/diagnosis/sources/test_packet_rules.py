@@ -53,7 +53,9 @@ def test_the_chains_of_proxmox_ve_are_followed() -> None:
 
 def test_jumps_and_maps_of_nftables_are_followed() -> None:
     rules = incoming("nft.txt", "", 22, 8080, 443, 9100, 9200)
-    assert (rules[:3], "reject with icmpx" in rules[3], rules[4]) == ([""] * 3, True, "tcp dport 9200 drop")
+    assert rules[:3] == [""] * 3
+    assert "reject with icmpx" in rules[3]
+    assert rules[4] == "tcp dport 9200 drop"
     assert incoming("nft.txt", "", 9100, strangers=False) == [""]  # one address is admitted to every port
 
 

@@ -129,7 +129,8 @@ def test_its_files_can_be_kept_and_brought_back(guest: SimulatedGuest) -> None:
     note.write_text("after")
     (guest.rootfs / "root/new").write_text("")
     guest.restore("s1")
-    assert (note.read_text(), (guest.rootfs / "root/new").exists()) == ("before", False)
+    assert note.read_text() == "before"
+    assert not (guest.rootfs / "root/new").exists()
     guest.drop("s1")
     with pytest.raises(FileNotFoundError):
         guest.restore("s1")

@@ -25,7 +25,9 @@ def test_backup_falls_back_to_suspend_without_snapshot_support(storage: str, mod
     assert ("INFO: trying 'suspend' mode instead" in lines) is (mode == "suspend")
     assert lines[-2:] == ["INFO: Backup job finished successfully", "TASK OK"]
     (made,) = asked.api.cluster.storages["local"].volumes["pve1"]
-    assert (made.content, made.vmid, made.volid.endswith(".tar.zst")) == ("backup", 101, True)
+    assert made.content == "backup"
+    assert made.vmid == 101
+    assert made.volid.endswith(".tar.zst")
     assert asked.api.cluster.guests[101].lock == ""
 
 

@@ -61,7 +61,8 @@ def test_a_bind_or_device_mount_refuses_the_clone_and_leaves_no_lock(source: str
     asked = with_snapshot()
     asked.api.cluster.guests[101].snapshots["s1"]["mp0"] = f"{source},mp=/data"
     assert asked.refusal("POST", CLONE) == (500, f"unable to clone mountpoint 'mp0' (type {kind})")
-    assert (asked.api.cluster.guests[101].lock, 130 in asked.api.cluster.guests) == ("", False)
+    assert asked.api.cluster.guests[101].lock == ""
+    assert 130 not in asked.api.cluster.guests
 
 
 @pytest.mark.parametrize(
@@ -84,7 +85,8 @@ def test_a_clone_needs_four_privileges(lacking: str, path: str) -> None:
 @pytest.mark.parametrize("name", ["hookscript", "dev0"])
 def test_only_root_removes_a_hook_script_or_a_device(name: str) -> None:
     status, reason = with_snapshot().refusal("PUT", f"{SOURCE}/config?delete={name}")
-    assert (status, "only allowed for root@pam" in reason) == (403, True)
+    assert status == 403
+    assert "only allowed for root@pam" in reason
 
 
 def test_a_killed_clone_leaves_both_locks_a_loose_disk_and_no_member_of_the_pool(
@@ -105,7 +107,8 @@ def test_an_aborted_clone_undoes_everything(monkeypatch: pytest.MonkeyPatch) -> 
     asked = with_snapshot()
     end_tasks(asked, monkeypatch, Interrupted, 0)
     assert asked.task(CLONE) == "clone failed: interrupted by signal"
-    assert (asked.api.cluster.guests[101].lock, 130 in asked.api.cluster.guests) == ("", False)
+    assert asked.api.cluster.guests[101].lock == ""
+    assert 130 not in asked.api.cluster.guests
     assert asked.get("/nodes/pve1/storage/disks/content?vmid=130") == []
 
 

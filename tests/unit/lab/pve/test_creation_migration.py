@@ -26,7 +26,10 @@ def test_a_container_is_made_and_removed() -> None:
     asked = with_template()
     assert create(asked, hostname="fresh", memory=128, rootfs="local:2", pool="ring", tags="b,a") == "OK"
     found = asked.get("/nodes/pve1/lxc/120/config")
-    assert (found["hostname"], found["memory"], found["tags"], "lock" in found) == ("fresh", 128, "a;b", False)
+    assert found["hostname"] == "fresh"
+    assert found["memory"] == 128
+    assert found["tags"] == "a;b"
+    assert "lock" not in found
     assert found["rootfs"] == "local:120/vm-120-disk-0.raw,size=2G"
     assert asked.api.cluster.pools["ring"].vmids == {120}
     assert asked.task("/nodes/pve1/lxc/120?purge=1", method="DELETE") == "OK"

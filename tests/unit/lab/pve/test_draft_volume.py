@@ -51,4 +51,6 @@ def test_pending_changes_take_effect_when_applied() -> None:
     guest.pending = {"hostname": "web2", "features": None}
     assert guest.effective()["hostname"] == "web2"
     guest.apply_pending()
-    assert (guest.name, guest.pending, "features" in guest.conf) == ("web2", {}, False)
+    assert guest.name == "web2"
+    assert guest.pending == {}
+    assert "features" not in guest.conf

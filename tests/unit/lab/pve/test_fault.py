@@ -72,7 +72,8 @@ def test_body_faults_compress_or_truncate_the_response(node: Node) -> None:
         json.loads(half.body)
     assert half.withheld == 0
     cut = node.ask("/c")
-    assert (cut.body, 0 < cut.withheld < len(BODY)) == (BODY, True)
+    assert cut.body == BODY
+    assert 0 < cut.withheld < len(BODY)
 
 
 def test_a_dead_port_answers_nothing(node: Node) -> None:

@@ -32,5 +32,6 @@ def test_storage_restricted_to_other_nodes_is_listed_as_disabled() -> None:
     asked = asking()
     asked.api.cluster.storages["btr"] = Storage("btr", "btrfs", nodes=("pve1",))
     rows = {row["storage"]: row for row in asked.get("/nodes/pve2/storage")}
-    assert (rows["btr"]["enabled"], "used_fraction" in rows["btr"]) == (0, False)
+    assert rows["btr"]["enabled"] == 0
+    assert "used_fraction" not in rows["btr"]
     assert [row["storage"] for row in asked.get("/nodes/pve2/storage?enabled=1")] == ["local"]

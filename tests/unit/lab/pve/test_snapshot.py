@@ -29,7 +29,9 @@ def names(asked: Asking) -> dict[str, Any]:
 @pytest.mark.rows("PVE-31")
 def test_the_list_always_holds_current() -> None:
     (row,) = asking().get(PATH)
-    assert (row["name"], row["running"], "snaptime" in row) == ("current", 1, False)
+    assert row["name"] == "current"
+    assert row["running"] == 1
+    assert "snaptime" not in row
 
 
 @pytest.mark.rows("PVE-31")
@@ -74,7 +76,8 @@ def test_a_deleted_snapshots_children_come_after_its_parent() -> None:
     assert [take(asked, name) for name in ("s1", "s2", "s3")] == ["OK"] * 3
     assert asked.task(f"{PATH}/s2", method="DELETE") == "OK"
     found = names(asked)
-    assert ("parent" in found["s1"], found["s3"]["parent"]) == (False, "s1")
+    assert "parent" not in found["s1"]
+    assert found["s3"]["parent"] == "s1"
 
 
 def test_rollback_brings_the_configuration_back_and_stops_the_guest() -> None:

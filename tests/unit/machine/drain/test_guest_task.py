@@ -21,7 +21,9 @@ from tests.recorded.maintenance import RECORDED
 )
 def test_the_cause_is_found(name: str, text: str) -> None:
     found = cause(RECORDED[name]["task"]["log"])
-    assert (found.endswith(text), "ERROR" in found, found[0].isdigit()) == (True, False, False)
+    assert found.endswith(text)
+    assert "ERROR" not in found
+    assert not found[0].isdigit()
 
 
 def test_a_log_without_an_error_has_none() -> None:

@@ -45,7 +45,8 @@ def test_guest_that_ha_fails_to_start_elsewhere_is_brought_back(tmp_path: Path) 
 def test_a_guest_without_a_target_is_not_left_to_the_manager(tmp_path: Path) -> None:
     pve = SimulatedPve(tmp_path)
     pve.add(103, ha=True)
-    assert ("no target for the HA guests 103" in pve.evacuate({}).reason, pve.state.ha_maintenance) == (True, set())
+    assert "no target for the HA guests 103" in pve.evacuate({}).reason
+    assert pve.state.ha_maintenance == set()
 
 
 def test_guests_that_are_kept_together_restart_in_turn_and_are_managed_while_away(tmp_path: Path) -> None:

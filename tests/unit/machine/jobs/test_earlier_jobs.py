@@ -53,7 +53,8 @@ def test_a_reboot_that_was_begun_only_has_to_be_judged(tmp_path: Path) -> None:
 def test_a_reboot_that_was_only_prepared_may_begin_anew(tmp_path: Path) -> None:
     old = put(tmp_path / "reboots" / "r-1", REBOOT, before="boot-1")
     assert adopt(tmp_path / "jobs", "r-1") is None
-    assert (job.get_state(tmp_path / "jobs", "r-1").phase, old.exists()) == (JobPhase.ABSENT, False)
+    assert job.get_state(tmp_path / "jobs", "r-1").phase == JobPhase.ABSENT
+    assert not old.exists()
 
 
 @pytest.mark.parametrize(("outcome", "phase"), [("ok", JobPhase.DONE), ("", JobPhase.LOST)])
@@ -78,10 +79,13 @@ def test_adopt_does_not_move_jobs_that_are_still_running(tmp_path: Path) -> None
         fcntl.flock(lock, fcntl.LOCK_EX)
         state = adopt(jobs, "p-1")
         assert state is not None
-        assert (state.phase, state.claim, removal.exists()) == (JobPhase.RUNNING, "c", True)
+        assert state.phase == JobPhase.RUNNING
+        assert state.claim == "c"
+        assert removal.exists()
     reboot = put(tmp_path / "reboots" / "r-1", REBOOT, before="boot-1")
     with for_job(jobs, "r-1", None):
         state = adopt(jobs, "r-1")
     assert state is not None
-    assert (state.phase, reboot.exists()) == (JobPhase.RUNNING, True)
+    assert state.phase == JobPhase.RUNNING
+    assert reboot.exists()
     assert adopt(jobs, "unknown") is None

@@ -70,7 +70,9 @@ def test_prune_removes_only_own_snapshots_and_mentions_their_children(bench: Ben
 
 def test_while_another_job_has_the_guest_nothing_is_removed(bench: Bench) -> None:
     outcome, reason, told = bench.run("nanny-1", busy="op-1 is at work on guest 101.")
-    assert (outcome, reason.endswith("Nothing more was removed."), len(bench.node.snapshots)) == ("blocked", True, 4)
+    assert outcome == "blocked"
+    assert reason.endswith("Nothing more was removed.")
+    assert len(bench.node.snapshots) == 4
     assert told["nanny-1"].startswith("left: op-1")
 
 

@@ -295,4 +295,5 @@ def test_one_of_two_nodes_may_cost_quorum_only_without_ha(
     stage = Stage(tmp_path, job=replace(HOST, keep_quorum=True, allow_quorum_loss=True))
     stage.votes = f"Expected votes:  2\nTotal votes:  {present}\nQuorum:  2\n0x00000001  1 192.0.2.11 (local)"
     result = stage.execute()
-    assert (result.outcome, reason in result.reason) == ("blocked" if reason else "ok", True)
+    assert result.outcome == ("blocked" if reason else "ok")
+    assert reason in result.reason

@@ -76,24 +76,27 @@ def test_the_guest_is_left_as_it_was_found(tmp_path: Path, state: dict[str, Any]
 def test_a_refusal_changes_nothing(tmp_path: Path, name: str, state: dict[str, Any], outcome: str, words: str) -> None:
     bench = Bench(tmp_path, **state)
     found, reason = bench.run(name)
-    assert (found, words in reason, bench.changes, bench.to_start) == (outcome, True, [], []), reason
+    assert found == outcome, reason
+    assert words in reason, reason
+    assert bench.changes == [], reason
+    assert bench.to_start == [], reason
 
 
 def test_an_ha_guest_runs_again_after_a_failed_rollback(tmp_path: Path) -> None:
     bench = Bench(tmp_path, ha="started", faults={"vzrollback": "no space left"})
     outcome, reason = bench.run()
-    assert (outcome, "no space left" in reason, bench.node.running, bench.to_start) == (
-        "rollback_failed",
-        True,
-        True,
-        [],
-    )
+    assert outcome == "rollback_failed"
+    assert "no space left" in reason
+    assert bench.node.running is True
+    assert bench.to_start == []
 
 
 def test_a_guest_that_does_not_start_is_no_success_and_is_started_later(tmp_path: Path) -> None:
     bench = Bench(tmp_path, faults={"vzstart": "bridge vmbr9 does not exist"})
     outcome, reason = bench.run()
-    assert (outcome, "vmbr9" in reason, bench.to_start) == ("target_stopped", True, [101])
+    assert outcome == "target_stopped"
+    assert "vmbr9" in reason
+    assert bench.to_start == [101]
 
 
 @pytest.mark.parametrize("killed_at", ["vzrollback", "status/start"])

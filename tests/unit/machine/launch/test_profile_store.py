@@ -27,7 +27,10 @@ def test_a_step_reads_the_history_of_its_target_without_entering_it(tmp_path: Pa
     ProfileStore(tmp_path).add(101, [(profile_of(f"{WEB}; page http://elsewhere.invalid/ 200,text/html"), now)])
     lines = ("profile kept", "profile pages", "profile kept | grep nginx")
     kept, pages, piped = perform_step(step(*lines, scope=Scope(type="vm", vmid=101)), tmp_path).command_results
-    assert ("nginx.service" in kept.output, pages.status, pages.output, piped.status) == (True, "exited", "", "refused")
+    assert "nginx.service" in kept.output
+    assert pages.status == "exited"
+    assert pages.output == ""
+    assert piped.status == "refused"
     for request in (step("profile kept"), step("profile kept", scope=Scope(type="container", vmid=102))):
         (other,) = run_step(request, path="/bin", profiles=ProfileStore(tmp_path)).command_results
         assert (other.status, other.output) == ("exited", "")

@@ -49,7 +49,8 @@ def test_a_port_takes_connections(port: int) -> None:
 )
 def test_check_page_matches_status_and_content(port: int, status: int, contains: str, well: bool) -> None:
     problem, page, _ = network_probe.check_page(f"http://127.0.0.1:{port}/x", status, TIME_LIMIT, contains)
-    assert (problem == "", page) == (well, f"page http://127.0.0.1:{port}/x 200,text/plain - -")
+    assert (problem == "") == well
+    assert page == f"page http://127.0.0.1:{port}/x 200,text/plain - -"
 
 
 @pytest.mark.parametrize("url", ["http://127.0.0.1:1/", "ftp://127.0.0.1/", "http://"])

@@ -151,7 +151,9 @@ def test_failed_fallback_backup_uses_a_recent_one_or_reports_both_causes(tmp_pat
     assert "recent enough" in protection.protect(context)
     older = protection.get_protection(context)
     assert older is not None
-    assert (older.ours, older.made_at[:16], "job errors" in older.why_not) == (False, "2026-11-21T20:16", True)
+    assert older.ours is False
+    assert older.made_at[:16] == "2026-11-21T20:16"
+    assert "job errors" in older.why_not
 
 
 def test_a_slow_snapshot_is_waited_for(tmp_path: Path) -> None:

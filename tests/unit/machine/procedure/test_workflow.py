@@ -250,7 +250,9 @@ def test_a_cancel_in_each_step_says_in_which_state_the_target_is(tmp_path: Path,
         play.target.works_with = ("1",)
     outcome, sentences, keeps = CANCELS[step]
     verdict, report = go(play)
-    assert (verdict.outcome, report.left_in, bool(play.node.snapshots)) == (outcome, "stopped", keeps)
+    assert verdict.outcome == outcome
+    assert report.left_in == "stopped"
+    assert bool(play.node.snapshots) == keeps
     for sentence in sentences:
         assert sentence in verdict.reason, verdict.reason
     assert UNTOUCHED in sentences or UNTOUCHED not in verdict.reason

@@ -239,4 +239,6 @@ def test_forbidden_names_what_to_grant():
 def test_a_daemon_that_does_not_run_is_no_node_that_is_down(status, reason, said, unsaid):
     wrong = translate(status, reason, "nodes/pve1/lxc", "a@pve!t", "127.0.0.1:8006")
     assert type(wrong) is ProxmoxUnreachable
-    assert (said in wrong.message, unsaid in wrong.message, reason in wrong.message) == (True, False, True)
+    assert said in wrong.message
+    assert unsaid not in wrong.message
+    assert reason in wrong.message

@@ -281,7 +281,10 @@ def test_forbidden_config_keeps_the_fields_from_the_resource_list() -> None:
     api.answers["nodes/pve1/lxc/101/config?current=1"] = refused(403, "Permission check failed (/vms/101, VM.Audit)")
     values = reader_of(api).read(order()).values
     web = body(values, "lxc", 101)
-    assert (web["name"], web["status"], web["tags"], "rootfs" in web) == ("web1", "running", "prod;web", False)
+    assert web["name"] == "web1"
+    assert web["status"] == "running"
+    assert web["tags"] == "prod;web"
+    assert "rootfs" not in web
     assert fact(values, "guest.config", "lxc/101")["privilege"] == "VM.Audit"
 
 

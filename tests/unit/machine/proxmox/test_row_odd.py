@@ -123,7 +123,8 @@ def test_an_invalid_field_stays_marked_while_its_guest_is_unchanged() -> None:
     reader = Reader(api, now=lambda: 1_795_295_700.0)
     first = reader.read(order())
     second = reader.read(order(acknowledged=first.serial))
-    assert (106 in [one["vmid"] for one in first.values["lxc"]], second.values["lxc"]) == (True, [])
+    assert 106 in [one["vmid"] for one in first.values["lxc"]]
+    assert second.values["lxc"] == []
     for values in (first.values, second.values):
         (mark,) = [one for one in values["facts"] if one["section"] == "guest.config" and one["object"] == "lxc/106"]
         assert "Unknown of it: ostype." in mark["reason"]

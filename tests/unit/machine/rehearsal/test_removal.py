@@ -28,7 +28,8 @@ def assert_as_before(node: RehearsalNode, before: dict[str, object], moment: str
 
 def resume(node: RehearsalNode) -> None:
     result = node.supervise()
-    assert (result.outcome, "the script was not run" in result.reason) == ("agent_error", True), result.reason
+    assert result.outcome == "agent_error", result.reason
+    assert "the script was not run" in result.reason, result.reason
 
 
 def reboot_and_resume(node: RehearsalNode) -> None:
@@ -181,9 +182,12 @@ def test_a_clone_that_cannot_be_removed_is_reported_and_no_second_one_is_made(tm
     (clone,) = node.others()
     assert result.report is not None
     assert result.report.rehearsal is not None
-    assert (result.outcome, f"The clone {clone.vmid} " in result.report.rehearsal.left) == ("ok", True)
+    assert result.outcome == "ok"
+    assert f"The clone {clone.vmid} " in result.report.rehearsal.left
     again = node.run(name="op-2")
-    assert (again.outcome, "taken out of the pool" in again.reason, node.others()) == ("not_rehearsed", True, [clone])
+    assert again.outcome == "not_rehearsed"
+    assert "taken out of the pool" in again.reason
+    assert node.others() == [clone]
 
 
 def test_one_remover_is_launched_while_a_clone_is_recorded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

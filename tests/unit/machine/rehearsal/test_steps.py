@@ -29,7 +29,8 @@ def rehearsal_of(result: JobResult) -> Rehearsal:
 
 
 def assert_refused(node: RehearsalNode, result: JobResult, reason: str) -> None:
-    assert (result.outcome, reason in result.reason) == ("not_rehearsed", True), result.reason
+    assert result.outcome == "not_rehearsed", result.reason
+    assert reason in result.reason, result.reason
     assert (node.disks.app[VMID], node.leftovers(), node.disks.starts[1:]) == ("1", [], [])
 
 
@@ -61,7 +62,8 @@ def test_the_clone_boots_twice_without_a_link_and_is_known_as_a_clone(tmp_path: 
     node.run()
     (_, first), (_, second) = node.disks.starts[1:]
     assert first == second
-    assert ("ip=192.0.2.50/24" in first["net0"], "gw=" in first["net0"]) == (True, False)
+    assert "ip=192.0.2.50/24" in first["net0"]
+    assert "gw=" not in first["net0"]
     assert "ip=manual,ip6=manual" in first["net1"]
     assert all(first[key].endswith(",link_down=1") for key in ("net0", "net1"))
     assert (first["hostname"], first.keys() & {"onboot", "protection"}) == ("g101", set())
@@ -82,7 +84,8 @@ def test_a_clone_with_a_registered_tag_gets_the_host_name_of_its_original(tmp_pa
     assert node.run().outcome == "ok"
     assert {(conf["hostname"], conf["tags"]) for _vmid, conf in node.disks.starts[1:]} == {("g101", CLONE_POOL)}
     (message,) = refusals
-    assert ("for modifying tag" in message, "pveum" in message) == (True, False)
+    assert "for modifying tag" in message
+    assert "pveum" not in message
 
 
 def test_a_replication_that_has_never_succeeded_is_named_before_a_snapshot_is_made(tmp_path: Path) -> None:
@@ -107,7 +110,9 @@ def test_a_patch_that_breaks_the_clone_leaves_the_original_as_it_was(tmp_path: P
     before = dict(node.original.conf)
     result = node.run()
     found = rehearsal_of(result)
-    assert (result.outcome, found.result, "app.service" in found.reason) == ("rehearsal_failed", "broken", True)
+    assert result.outcome == "rehearsal_failed"
+    assert found.result == "broken"
+    assert "app.service" in found.reason
     assert (node.disks.app[VMID], result.packages, found.versions) == ("1", [], ["app=broken"])
     assert (node.original.conf, node.original.snapshots, node.leftovers()) == (before, {}, [])
 

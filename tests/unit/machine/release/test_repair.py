@@ -78,11 +78,14 @@ def test_after_dpkg_has_stopped_it_is_finished_and_the_guest_is_rebooted_and_jud
     play.admin, play.plan = lambda _wait: "continue", replace(play.plan, hooks=[hook("post")])
     verdict, report = go(play)
     assert (verdict.outcome, verdict.reason) == (Outcome.OK, "Upgraded to Debian 13: 1 package.")
-    assert (play.waits[0].failure[0].startswith(HALF_DONE), STOPPED.reason in play.waits[0].failure) == (True, True)
+    assert play.waits[0].failure[0].startswith(HALF_DONE)
+    assert STOPPED.reason in play.waits[0].failure
     steps = list(outcomes(report))
     assert steps[steps.index("wait-1") :][:6] == ["wait-1", "continue-1", "hook-1", "reboot", "network", "probe"]
     assert report.release_upgrade is not None
-    assert (play.node.disk["app"], bool(report.release_upgrade.to_do), len(play.node.snapshots)) == ("2", True, 1)
+    assert play.node.disk["app"] == "2"
+    assert report.release_upgrade.to_do
+    assert len(play.node.snapshots) == 1
 
 
 def test_a_broken_guest_waits_again_and_is_rebooted_and_judged_after_each_repair(play: WaitingPlay) -> None:
@@ -105,8 +108,11 @@ def test_it_is_rolled_back_on_request_or_when_its_time_is_over(
 ) -> None:
     play.admin, began = lambda _wait: action, play.time.now
     verdict, _ = go(play)
-    assert (verdict.outcome, play.node.disk["app"], words in verdict.reason) == (Outcome.ROLLED_BACK, "1", True)
-    assert (play.time.now - began >= WAIT, Journal(play.job_dir).facts.repair_wait) == (action is None, None)
+    assert verdict.outcome == Outcome.ROLLED_BACK
+    assert play.node.disk["app"] == "1"
+    assert words in verdict.reason
+    assert (play.time.now - began >= WAIT) == (action is None)
+    assert Journal(play.job_dir).facts.repair_wait is None
 
 
 def test_the_rollback_after_a_wait_outlasts_a_backup(play: WaitingPlay) -> None:
@@ -116,7 +122,8 @@ def test_the_rollback_after_a_wait_outlasts_a_backup(play: WaitingPlay) -> None:
         play.node.lock = "backup" if play.waits and play.time.now < backup_ends else ""
 
     play.node.before = lock_for_backup
-    assert (go(play)[0].outcome, play.time.now >= backup_ends) == (Outcome.ROLLED_BACK, True)
+    assert go(play)[0].outcome == Outcome.ROLLED_BACK
+    assert play.time.now >= backup_ends
 
 
 def test_a_new_supervisor_keeps_the_time_of_the_first(play: WaitingPlay, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -46,7 +46,8 @@ def test_a_trial_fails_only_if_the_new_program_rejects_what_the_old_accepts(
     service: str, result: str, words: str
 ) -> None:
     judged = trial.judge(service, recorded())
-    assert (judged.result, words in judged.detail) == (result, True), judged
+    assert judged.result == result, judged
+    assert words in judged.detail, judged
     assert [check.level for check in trial.checks([judged])] == (["blocker"] if result == "failed" else [])
 
 
@@ -70,7 +71,8 @@ def test_a_password_that_a_program_quotes_is_masked() -> None:
         "new": ["dovecot\tdoveconf\t89\tFatal: line 3: connect = password=hunter22"],
     }
     detail = trial.judge("dovecot", rows).detail
-    assert ("line 3" in detail, "hunter22" in detail) == (True, False)
+    assert "line 3" in detail
+    assert "hunter22" not in detail
 
 
 def test_dovecot_has_one_check_whose_level_follows_from_its_trial() -> None:

@@ -120,7 +120,8 @@ def test_the_next_patch_leaves_the_snapshot_of_an_upgrade(play: UpgradePlay) -> 
     patch.time.now += 5 * 86_400
     context = patch.context()
     Workflow(replace(context, job=replace(context.job, job_id="op-2")), patch._run_script, lambda: None).run()
-    assert (kept in play.node.snapshots, len(play.node.snapshots)) == (True, 2)
+    assert kept in play.node.snapshots
+    assert len(play.node.snapshots) == 2
 
 
 @pytest.mark.parametrize(
@@ -207,7 +208,8 @@ def test_a_guest_that_the_node_does_not_start_with_the_new_release_is_rolled_bac
 def test_a_guest_that_runs_no_program_after_its_reboot_is_rolled_back(play: UpgradePlay) -> None:
     play.target.hangs_with = "2"
     verdict, _ = go(play)
-    assert (verdict.outcome, "runs no program" in verdict.reason) == (Outcome.ROLLED_BACK, True)
+    assert verdict.outcome == Outcome.ROLLED_BACK
+    assert "runs no program" in verdict.reason
 
 
 def test_a_healthy_guest_that_does_not_shut_down_is_kept_and_reported_as_not_rebooted(play: UpgradePlay) -> None:
@@ -220,7 +222,8 @@ def test_a_healthy_guest_that_does_not_shut_down_is_kept_and_reported_as_not_reb
 def test_a_guest_that_is_cut_off_is_rolled_back(play: UpgradePlay, left: str) -> None:
     play.target.network["2"] = left
     verdict, _ = go(play)
-    assert (verdict.outcome, "route default (IPv4) is gone" in verdict.reason) == (Outcome.ROLLED_BACK, True)
+    assert verdict.outcome == Outcome.ROLLED_BACK
+    assert "route default (IPv4) is gone" in verdict.reason
 
 
 def test_a_lost_second_route_is_reported_as_a_loss_without_a_rollback(play: UpgradePlay) -> None:

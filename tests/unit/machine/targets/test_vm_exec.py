@@ -127,7 +127,8 @@ def test_a_machine_that_stays_off_is_given_up(tmp_path: Path) -> None:
     one.tick, one.sleep = clock.tick, clock.pause
     end = one.follow()
     assert isinstance(end, Problem)
-    assert (end.outcome, clock.tick() > STOPPED_GRACE) == (Outcome.TARGET_STOPPED, True)
+    assert end.outcome == Outcome.TARGET_STOPPED
+    assert clock.tick() > STOPPED_GRACE
 
 
 @pytest.mark.parametrize(

@@ -52,7 +52,8 @@ def test_policy_report_shows_the_effective_values(tmp_path: Path) -> None:
 
 def test_the_refusal_of_a_script_names_the_upgrade_and_what_to_add() -> None:
     refusal = Policy(scripts=frozenset({"0" * 64})).refuses(mode="apply", target="host", sha256=AB)
-    assert ("An upgrade of nanny-ops" in refusal, f'add "{AB}" to the list scripts' in refusal) == (True, True)
+    assert "An upgrade of nanny-ops" in refusal
+    assert f'add "{AB}" to the list scripts' in refusal
 
 
 def test_each_list_narrows_one_thing(tmp_path: Path) -> None:

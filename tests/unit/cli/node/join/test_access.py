@@ -75,8 +75,10 @@ def test_a_join_with_rehearsals_allows_destroying_only_the_guests_of_one_pool(
     for more in (["--yes", "--wait", "0"], ["--dry-run"]):
         assert join.join(settings, Mock(), parser.parse_args(["--rehearsals", *more])) == 0
     said = capsys.readouterr().out
-    assert ("pve1 needs no change" in said, "stays as it is" in said) == (True, False)
-    assert (policy.load(str(file)).rehearsals, "The policy is not strict" in said) == (True, True)
+    assert "pve1 needs no change" in said
+    assert "stays as it is" not in said
+    assert policy.load(str(file)).rehearsals is True
+    assert "The policy is not strict" in said
     lab.cluster.pools["nanny-rehearsal"].vmids = {900_001}
     worker = Caller(lab.access, WORKER, lab.cluster.pool_of())
     assert worker.may("/vms/101", "VM.Clone")
@@ -89,7 +91,8 @@ def test_a_join_with_rehearsals_allows_destroying_only_the_guests_of_one_pool(
 
 def test_release_8_has_one_privilege_for_guest_agents() -> None:
     texts = " ".join(one.text for one in access.plan_users(NOTHING, "8.4.21"))
-    assert (texts.count("VM.Monitor"), "VM.GuestAgent" in texts) == (1, False)
+    assert texts.count("VM.Monitor") == 1
+    assert "VM.GuestAgent" not in texts
 
 
 def test_a_repeated_join_takes_the_former_privileges_from_the_reader(lab: Lab, tmp_path: Path) -> None:
@@ -111,10 +114,8 @@ def test_the_former_role_stays_until_the_last_older_agent_has_joined_again(lab: 
     lab.access.custom["NannyOpsDetails"] = frozenset({"Datastore.AllocateSpace", "VM.Backup"})
     lab.access.grants.append(Grant("/", READER, "NannyOpsDetails"))
     step.make(plan("9.2", tmp_path), "")
-    assert ("VM.Backup" in lab.access.privileges(f"{READER}!node-pve2", "/vms/101"), plan("9.2", tmp_path)) == (
-        True,
-        [],
-    )
+    assert "VM.Backup" in lab.access.privileges(f"{READER}!node-pve2", "/vms/101")
+    assert plan("9.2", tmp_path) == []
     step.make(list(access.plan_revocation(access.read_present(Pvesh()), "pve2", ["pve1"])), "")
     assert "VM.Backup" not in lab.access.privileges(f"{READER}!node-pve2", "/vms/101")
     assert "NannyOpsDetails" not in lab.access.custom
@@ -141,4 +142,5 @@ def test_removal_keeps_users_and_roles_that_others_still_use() -> None:
 def test_replaced_admin_token_is_named_without_its_secret(tmp_path: Path) -> None:
     (tmp_path / "token").write_text("nanny@pve!agent=s3cret\n")
     (one,) = access.plan_token(NOTHING, READER, "1", tmp_path / "token", lambda _: False)
-    assert ("nanny@pve!agent is no longer used" in one.text, "s3cret" in one.text) == (True, False)
+    assert "nanny@pve!agent is no longer used" in one.text
+    assert "s3cret" not in one.text

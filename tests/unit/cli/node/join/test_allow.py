@@ -120,7 +120,8 @@ def test_a_released_policy_is_narrowed_only_by_withdraw(
 
 
 def test_a_node_without_a_policy_still_only_reports(run: Run, file: Path) -> None:
-    assert ("needs no change" in run("withdraw", "images")[1], file.exists()) == (True, False)
+    assert "needs no change" in run("withdraw", "images")[1]
+    assert not file.exists()
     assert "The policy is strict" in run("withdraw", "own-scripts", "--yes")[1]
     assert policy.load(str(file)) == replace(policy.READING, own_scripts=frozenset())
     assert "still allows no changes" in run("allow", "images", "--yes")[1]
@@ -129,7 +130,9 @@ def test_a_node_without_a_policy_still_only_reports(run: Run, file: Path) -> Non
 def test_the_change_is_shown_and_made_only_after_a_yes(run: Run, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file.write_text("images = false\n")
     code, said = run("allow", "Image")
-    assert (code, "- images = false\n      + images = true\n" in said, "give --yes" in said) == (2, True, True)
+    assert code == 2
+    assert "- images = false\n      + images = true\n" in said
+    assert "give --yes" in said
     assert run("allow", "images", "--dry-run")[0] == 0
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     answers = iter(["", "y"])
@@ -144,28 +147,34 @@ def test_without_a_feature_they_are_listed_and_an_unknown_one_is_refused(run: Ru
     assert [row.split()[0] for row in rows if "not allowed" not in row] == ["images", "own-scripts"]
     assert "not strict: the control plane may run any script as root in guests." in last
     code, said = run("allow", "docker")
-    assert (code, "choose from images, rehearsals" in said) == (2, True)
+    assert code == 2
+    assert "choose from images, rehearsals" in said
 
 
 def test_no_policy_is_written_that_the_installed_agent_rejects(run: Run, file: Path) -> None:
     file.write_text("targets = [101]\n")
     program(installation.PROGRAM, '! grep own_scripts "$3" >&2')
     code, said = run("withdraw", "own-scripts", "--yes")
-    assert (code, "Upgrade the installed agent first" in said, file.read_text()) == (2, True, "targets = [101]\n")
+    assert code == 2
+    assert "Upgrade the installed agent first" in said
+    assert file.read_text() == "targets = [101]\n"
     assert run("allow", "images", "--yes")[0] == 0
 
 
 def test_a_faulty_policy_is_left_alone(run: Run, file: Path) -> None:
     file.write_text("imges = true\n")
     code, said = run("allow", "images", "--yes")
-    assert (code, f"'imges' in {file}" in said, file.read_text()) == (2, True, "imges = true\n")
+    assert code == 2
+    assert f"'imges' in {file}" in said
+    assert file.read_text() == "imges = true\n"
 
 
 def test_a_policy_from_windows_behind_a_link_is_changed(run: Run, file: Path) -> None:
     file.with_name("real").write_bytes("# für uns\r\ntargets = [101]\r\n".encode("utf-16"))
     file.symlink_to("real")
     assert run("allow", "images", "--yes")[0] == 0
-    assert (file.is_symlink(), file.read_text()) == (True, "# für uns\ntargets = [101]\nimages = true\n")
+    assert file.is_symlink()
+    assert file.read_text() == "# für uns\ntargets = [101]\nimages = true\n"
 
 
 def test_an_edit_during_the_question_is_not_lost(file: Path) -> None:
@@ -197,7 +206,10 @@ def test_rehearsals_get_and_lose_their_rights_with_the_whole_cluster(run: Run, f
     before, other = (set(lab.access.custom), list(lab.access.grants)), file.with_name("other-policy.toml")
     (documented,) = re.findall(r"(?m)^nanny-agent (allow .*)$", (ROOT / "docs/release-upgrades.md").read_text())
     code, said = run(*documented.split(), "--cluster")
-    assert (code, said.count("+ rehearsals = true"), "Create the pool" in said, other.exists()) == (2, 2, True, False)
+    assert code == 2
+    assert said.count("+ rehearsals = true") == 2
+    assert "Create the pool" in said
+    assert not other.exists()
     assert run(*documented.split(), "--cluster", "--yes")[0] == 0
     assert [policy.load(str(one)).rehearsals for one in (file, other)] == [True, True]
     lab.cluster.pools[CLONE_POOL].vmids = {102}
@@ -213,7 +225,9 @@ def test_rehearsals_get_and_lose_their_rights_with_the_whole_cluster(run: Run, f
     lab.cluster.pools[CLONE_POOL].vmids = set()
     program(file.with_name("bin") / "nanny-agent", "exit 2")
     code, said = run("withdraw", "rehearsals", "--cluster", "--yes")
-    assert (code, "upgrade the agent first" in said, "Not done on pve2" in said) == (1, True, True)
+    assert code == 1
+    assert "upgrade the agent first" in said
+    assert "Not done on pve2" in said
     assert CLONE_POOL in lab.cluster.pools
     program(file.with_name("bin") / "nanny-agent", "exit 0")
     assert run("withdraw", "rehearsals", "--cluster", "--yes")[0] == 0

@@ -129,4 +129,5 @@ def test_an_agent_that_stays_at_an_older_version_gets_a_policy_that_it_reads(
     monkeypatch.setattr(installation, "PROGRAM", Path("/bin/false"))
     joining = Joining(Mock(policy_file=str(file)), Mock(), Mock(package="agent.deb", rehearsals=False), None)
     step.make(list(joining._policy("guests", strict=True)), "")
-    assert (file.read_text(), "upgrade the agent" in capsys.readouterr().out) == (allowance.policy_text("guests"), True)
+    assert file.read_text() == allowance.policy_text("guests")
+    assert "upgrade the agent" in capsys.readouterr().out

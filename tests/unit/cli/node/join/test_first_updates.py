@@ -27,7 +27,8 @@ def followed(*states: tuple[JoinedAgent, FirstCheck], nodes: tuple[str, ...] = (
 def test_each_check_is_printed_when_it_ends(capsys: pytest.CaptureFixture[str]) -> None:
     assert followed((replace(AGENT, node="", settled=False), WAITING), (AGENT, WAITING), (AGENT, CHECKED))
     said = capsys.readouterr().out
-    assert (said.count("4 updates, 1 for security"), "\x1b" in said) == (1, False)
+    assert said.count("4 updates, 1 for security") == 1
+    assert "\x1b" not in said
 
 
 def test_slow_checks_are_left_to_the_console(capsys: pytest.CaptureFixture[str]) -> None:
@@ -45,4 +46,5 @@ def test_agent_problem_or_unreported_node_fails_the_first_check(capsys: pytest.C
     assert not followed((replace(AGENT, problems=[AgentProblem(text="It is blind.", command="mend")]), CHECKED))
     assert not followed((AGENT, CHECKED), nodes=("pve1", "pve2"))
     said = capsys.readouterr().out
-    assert ("pve1: It is blind. Run this on its node: mend" in said, "pve2: Its agent has not" in said) == (True, True)
+    assert "pve1: It is blind. Run this on its node: mend" in said
+    assert "pve2: Its agent has not" in said

@@ -13,4 +13,5 @@ def test_an_answer_cannot_control_the_terminal(
     chat_view.show_markdown("**web1** \x1b[2J &#x202e; [red]x[/red]")
     printed = capsys.readouterr().out
     assert printed.strip().isprintable()
-    assert ("**web1**" in printed, "[red]x" in printed) == (not in_terminal, True)
+    assert ("**web1**" in printed) == (not in_terminal)
+    assert "[red]x" in printed

@@ -70,7 +70,8 @@ def test_the_command_runs_from_cron(words: list[str], paths: list[str], monkeypa
     monkeypatch.setattr(playbook, "connect", lambda: Client("http://127.0.0.1:1", "t", transport=plane(MANY, asked)))
     done = CliRunner().invoke(playbook.app, ["run", "facts", *words])
     assert asked == paths
-    assert (done.exit_code, bool(done.stderr)) == (0, not words)
+    assert done.exit_code == 0
+    assert bool(done.stderr) == (not words)
 
 
 def test_excluded_hosts_event_is_printed() -> None:

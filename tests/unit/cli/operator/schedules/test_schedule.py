@@ -170,7 +170,8 @@ def test_a_time_that_has_passed_starts_nothing(run: Run, fleet: TestClient, now:
     for earlier in before:
         run(earlier)
     said = run(f"{line} --time-zone UTC --preview").stdout
-    assert ("has already passed" in said, "begins at once" in said) == (True, False)
+    assert "has already passed" in said
+    assert "begins at once" not in said
     run(f"{line} --time-zone UTC")
     run("change weekly --reboot never")
     assert (stored(fleet, "weekly")["last_run"]["state"], fleet.get("/api/rollouts").json()["total"]) == ("skipped", 0)
@@ -230,7 +231,8 @@ def test_each_answer_begins_with_the_rhythm_and_a_misleading_name_gets_a_warning
         assert "To run monthly, give it the time 'sat *-1..7 02:00'" in done.stderr
     assert "every Saturday at 02:00" in console.get("/console/schedules").text
     page = console.get("/console/schedules/monthly").text
-    assert ("Runs <bdi>every Saturday at 02:00" in page, "Its name says monthly" in page) == (True, True), page
+    assert "Runs <bdi>every Saturday at 02:00" in page, page
+    assert "Its name says monthly" in page, page
     changed = run("change monthly --time 'sat *-1..7 02:00'")
     assert "on the first Saturday of each month at 02:00" in changed.stdout.splitlines()[0]
     assert "Its name says" not in changed.stderr

@@ -114,4 +114,5 @@ def test_the_help_of_a_noun_has_the_options_of_the_verb_that_may_be_left_out(nou
     said = CliRunner().invoke(operator.app, [noun, "--help"], prog_name="nanny-ops", env={"COLUMNS": "80"}).output
     assert f"\n  {option} " in said
     assert [words for words in ALL if words[0] == noun and words[1] not in said] == []
-    assert (len(said.splitlines()) <= SCREEN, max(map(len, said.splitlines())) <= 80) == (True, True), said
+    assert len(said.splitlines()) <= SCREEN, said
+    assert max(map(len, said.splitlines())) <= 80, said

@@ -22,7 +22,8 @@ def test_a_new_password_needs_the_current_one_and_a_repetition(console: TestClie
         answer = submit(
             console, "/console/account", action, current=current, password="a new phrase", repeated=repeated
         )
-        assert (answer.status_code, "a new phrase" in answer.text) == (status, False)
+        assert answer.status_code == status
+        assert "a new phrase" not in answer.text
 
 
 def test_the_audit_log_is_filtered_by_days(console: TestClient) -> None:

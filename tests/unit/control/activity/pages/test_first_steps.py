@@ -20,7 +20,8 @@ def done(console: TestClient) -> list[str]:
 
 def test_each_step_is_ticked_off_by_what_has_happened(console: TestClient, fleet: TestClient) -> None:
     stranger = sign_in_as(fleet, "operator", "other")
-    assert (done(stranger), 'href="/console/join"' in stranger.get("/console").text) == ([], True)
+    assert done(stranger) == []
+    assert 'href="/console/join"' in stranger.get("/console").text
     assert done(console) == ["Join a node"]
     Reporter(fleet).finish(place_patch(fleet), "curl")
     assert done(console) == ["Join a node", "See the updates"]

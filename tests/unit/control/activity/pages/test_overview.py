@@ -105,7 +105,8 @@ def test_a_halted_rollout_is_not_running(console: TestClient, fleet: TestClient)
         assert fleet.post(f"/api/rollouts/{key}/{action}").is_success
     assert fleet.get(f"/api/rollouts/{key}").json()["status"] == "running"
     last_day = console.get("/console").text.partition("Last 24 hours")[2]
-    assert (last_day.count("halted") >= 2, "running" in last_day) == (True, False)
+    assert last_day.count("halted") >= 2
+    assert "running" not in last_day
     assert 'bad">halted' in console.get("/console/orders").text
 
 

@@ -24,7 +24,9 @@ async def test_a_cve_is_looked_up_and_the_unknown_are_named(site: Site) -> None:
         await refresher.take(feed_catalogue.named(name), io.BytesIO(content), Delivery(source="t", fetched_at=site.now))
     await Matcher(site.database, update_supply, lambda: site.now).run()
     found = site.call("cve_exposure", cves=[A.lower()])
-    assert (found.subjects, "db1" in found.unknown, "web2" in found.unknown) == (["web1"], True, False)
+    assert found.subjects == ["web1"]
+    assert "db1" in found.unknown
+    assert "web2" not in found.unknown
     assert site.call("cve_exposure", cves=[B]).status == "insufficient_data"
     for question, part in (
         (f"are we vulnerable to {A}?", f"1 of 2 containers has {A}: web1."),
@@ -44,12 +46,14 @@ async def test_missing_kev_feed_gives_insufficient_data_for_exploited_cves(site:
     await Matcher(site.database, update_supply, lambda: site.now).run()
     assert site.call("cve_exposure", exploited=True).status == "insufficient_data"
     text = site.database.read_now(lambda tx: cve_metrics.exposition(tx, OPERATOR, site.settings, site.now))
-    assert (b"nanny_cves_open{" in text, b"nanny_cves_exploited{" in text) == (True, False)
+    assert b"nanny_cves_open{" in text
+    assert b"nanny_cves_exploited{" not in text
 
 
 async def test_a_package_without_an_update_is_found_where_it_is_installed(site: Site) -> None:
     check(site)
     found = site.call("package_search", packages=["vim"])
-    assert (found.subjects, "db1" in found.unknown) == (["web1", "web2"], True)
+    assert found.subjects == ["web1", "web2"]
+    assert "db1" in found.unknown
     for question in ("where is vim installed?", "where is package vim installed", "which guests have vim installed?"):
         assert "vim 9.0-1 on 2 targets" in await site.answer(question), question

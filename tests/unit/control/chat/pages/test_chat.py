@@ -15,7 +15,8 @@ def test_a_form_that_is_sent_twice_asks_once(console: TestClient) -> None:
 
 def test_a_refused_question_stays_in_the_form(console: TestClient) -> None:
     page = submit(console, PAGE, PAGE, question="x" * 10_001, _form="composer").text
-    assert ("shorten it to 10000" in page, "x" * 10_001 in page) == (True, True)
+    assert "shorten it to 10000" in page
+    assert "x" * 10_001 in page
 
 
 def test_a_conversation_is_renamed_archived_and_restored(console: TestClient) -> None:

@@ -15,4 +15,6 @@ def test_html_links_and_images_stay_text(text: str) -> None:
 
 def test_tables_need_no_inline_style() -> None:
     html = to_html("# Title\n\n| a |\n|--:|\n| 1 |")
-    assert ("<h3>Title</h3>" in html, '<td class="right">1</td>' in html, "style" in html) == (True, True, False)
+    assert "<h3>Title</h3>" in html
+    assert '<td class="right">1</td>' in html
+    assert "style" not in html

@@ -51,7 +51,8 @@ def test_updates_are_shown_and_filtered_alike(console: TestClient, fleet: TestCl
     assert console.get("/console/guests").text.count("1 security") == 1
     for query in ("updates=security", "sort=updates&limit=1"):
         page = console.get(f"/console/guests?{query}").text
-        assert ("1 security" in page, "web2" in page) == (True, False)
+        assert "1 security" in page
+        assert "web2" not in page
 
 
 def test_the_list_shows_the_last_patch_and_backup(console: TestClient, fleet: TestClient, now: datetime) -> None:
@@ -67,7 +68,9 @@ def test_the_list_shows_the_last_patch_and_backup(console: TestClient, fleet: Te
     Reporter(fleet).finish(place_patch(fleet, "apply"), "zlib")
     assert (last_cells()["web1"][0], last_cells()["web2"]) == (stamp(now), ["", ""])
     rows = dict(re.findall(r'<tr id="guest-(\d+)">(.*?)</tr>', console.get("/console/guests").text, re.DOTALL))
-    assert ("2 h ago" in rows["100"], ">none<" in rows["101"], ">none<" in rows["102"]) == (True, True, False)
+    assert "2 h ago" in rows["100"]
+    assert ">none<" in rows["101"]
+    assert ">none<" not in rows["102"]
 
 
 def test_groups_keep_the_order_within_and_count_beyond_the_page(console: TestClient) -> None:

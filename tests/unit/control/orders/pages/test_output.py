@@ -10,9 +10,12 @@ from tests.support.operator_client import place_patch, sign_in_as
 def test_output_tail_is_shown_to_operators_but_not_viewers(console: TestClient, fleet: TestClient) -> None:
     Reporter(fleet).finish(order := place_patch(fleet), output="first line\n" + "x\n" * TAIL + "last line\n")
     page = console.get(f"/console/orders/{order}").text
-    assert ("first line" in page, "last line" in page, "Only the end" in page) == (False, True, True)
+    assert "first line" not in page
+    assert "last line" in page
+    assert "Only the end" in page
     page = sign_in_as(fleet, "viewer").get(f"/console/orders/{order}").text
-    assert ("last line" in page, "needs the role operator" in page) == (False, True)
+    assert "last line" not in page
+    assert "needs the role operator" in page
 
 
 def test_colors_and_overwritten_text_are_dropped() -> None:

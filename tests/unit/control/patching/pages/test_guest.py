@@ -40,6 +40,7 @@ def test_a_rehearsal_is_refused_at_once_if_the_policy_of_the_node_lacks_it(fleet
     order = {"agent_id": "a1", "vmid": 100, "mode": "apply", "rehearse": True}
     fleet.post("/api/agent-policy", json=asdict(PolicyReport())).raise_for_status()
     refused = fleet.post("/api/patches", json=order)
-    assert (refused.status_code, "nanny-agent allow rehearsals" in refused.text) == (409, True)
+    assert refused.status_code == 409
+    assert "nanny-agent allow rehearsals" in refused.text
     fleet.post("/api/agent-policy", json=asdict(PolicyReport(rehearsals=True))).raise_for_status()
     assert fleet.post("/api/patches", json=order).json()["rehearse"] is True

@@ -23,7 +23,8 @@ def test_a_pattern_without_a_known_package_is_held_with_a_hint(console: TestClie
     assert "zlib* is held back." in page
     assert "matches no package" in page
     again = fleet.post("/api/package-exceptions", json={"package": "zlib*", "reason": "vendor"})
-    assert (again.status_code, "matches no package" in again.json()["hint"]) == (201, True)
+    assert again.status_code == 201
+    assert "matches no package" in again.json()["hint"]
 
 
 def test_the_list_adds_changes_and_releases(console: TestClient, fleet: TestClient) -> None:

@@ -49,7 +49,8 @@ def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
         "Left out: web2.",
     ):
         assert words in preview
-    assert ('value="web, db"' in preview, windows(fleet)) == (True, [])
+    assert 'value="web, db"' in preview
+    assert windows(fleet) == []
     page = send(console, **FORM)
     assert "Containers with tag web or db" in page.text
     assert "Run web now? It installs updates on containers with tag web or db, except those with tag prod." in page.text

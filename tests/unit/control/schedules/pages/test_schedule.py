@@ -16,8 +16,10 @@ def test_schedule_page_escapes_text_and_keeps_input_after_an_error(fleet: TestCl
     body = {"name": MARKUP, "window": MARKUP, "policy": {"mode": "apply"}, "select": {"tags": ["web", MARKUP]}}
     page = f"/console/schedules/{fleet.post('/api/schedules', json=body).json()['id']}"
     for text in (console.get(page).text, console.get("/console/schedules").text):
-        assert ("a&lt;img" in text, "a<img" in text) == (True, False)
+        assert "a&lt;img" in text
+        assert "a<img" not in text
     assert "Force the run" in submit(console, page, f"{page}/run").text
     refused = submit(console, page, f"{page}/pause", until="2020-01-01T00:00").text
-    assert ("has passed" in refused, 'value="2020-01-01T00:00"' in refused) == (True, True)
+    assert "has passed" in refused
+    assert 'value="2020-01-01T00:00"' in refused
     assert "write it as 2027-01" in console.get("/console/schedules?month=May").text

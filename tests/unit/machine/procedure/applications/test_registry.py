@@ -58,4 +58,5 @@ def test_a_registry_that_stays_silent_does_not_hold_up_the_check_for_each_tag(mo
     ask, calls = asker(monkeypatch, lambda _argv: SILENT, Engine(root_dir="", proxy="http://proxy.test"))
     problems = {ask(f"a/{number}").problem for number in range(20)}
     assert problems == {"The guest got no answer from the registry: it did not answer in time."}
-    assert (len(calls), "HTTPS_PROXY=http://proxy.test" in calls[-1]) == (2 * registry.MAX_TIMEOUTS, True)
+    assert len(calls) == 2 * registry.MAX_TIMEOUTS
+    assert "HTTPS_PROXY=http://proxy.test" in calls[-1]

@@ -109,4 +109,5 @@ def test_an_error_from_before_a_repair_is_quoted_only_if_it_may_still_hold(
     monkeypatch.setattr(target_query, "run_queries", lambda _target, queries: list(map(run, queries)))
     finding = loss(Item("service", "stock.service", "running", unit="stock.service"), "changed", "is slow", "weak", 0)
     (found,) = evidence.of_services(context, before, logged(afterwards), [finding])
-    assert ("cgi" in found.evidence.line, "cgi" in found.evidence.text) == (quoted, quoted)
+    assert ("cgi" in found.evidence.line) == quoted
+    assert ("cgi" in found.evidence.text) == quoted
