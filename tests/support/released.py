@@ -31,16 +31,23 @@ runpy.run_module(sys.argv.pop(1), run_name="__main__")
 """
 
 
-def export(version: str, tree: Path, repository: Path = ROOT) -> Path:
-    """Write the source of a release into a new directory; the test fails in a clone without that commit."""
+def extract(version: str, tree: Path, *paths: str, repository: Path = ROOT) -> Path:
+    """Write some paths of a release, or all, into a directory; the test fails in a clone without that commit."""
     commit = RELEASED[version]
     packed = subprocess.run(
-        ["git", "-C", repository, "archive", commit], capture_output=True, timeout=BUILD, check=False
+        ["git", "-C", repository, "archive", commit, *paths], capture_output=True, timeout=BUILD, check=False
     )
     if packed.returncode != 0:
         pytest.fail(f"Release {version} is commit {commit}, which this clone lacks; run 'git fetch --unshallow'.")
-    (tree / CACHE.relative_to(ROOT)).parent.mkdir(parents=True)
+    tree.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "--extract", "--directory", tree], input=packed.stdout, timeout=BUILD, check=True)
+    return tree
+
+
+def export(version: str, tree: Path, repository: Path = ROOT) -> Path:
+    """Write the source of a release into a new directory, ready for :func:`build`."""
+    extract(version, tree, repository=repository)
+    (tree / CACHE.relative_to(ROOT)).parent.mkdir(parents=True)
     # Its folders are named by their locks, so that releases can share it.
     CACHE.mkdir(parents=True, exist_ok=True)
     (tree / CACHE.relative_to(ROOT)).symlink_to(CACHE)

@@ -291,7 +291,9 @@ def _to_result(module, plane, order, known):
     if order["outcome"] in GOOD and verdict.get("level") == "unknown":
         module.warn("The health of the target is unknown. %s" % order["verdict"]["reasons"][0]["detail"])
     if order["outcome"] not in GOOD:
-        reason = order["explanation"] if "explanation" in order else order["reason"]
+        reason = order["reason"]
+        if module.params["kind"] == "reboot":  # its ``reason`` is why somebody has ordered it
+            reason = order["explanation"]
         result["changed"] = done and not known
         module.fail_json(msg="The order %s ended as %s. %s" % (order["id"], order["outcome"], reason), **result)
     return result

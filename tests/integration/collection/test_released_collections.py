@@ -1,0 +1,87 @@
+"""The collection of each release, and today's, patches through today's control plane and says why a patch failed."""
+
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from nanny_ops.control.db.transaction import Tx
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import explanation
+from nanny_ops.protocol.explanation import Explanation
+from nanny_ops.protocol.text.clock import now
+from tests.integration.collection.conftest import COLLECTIONS, PATIENCE, Ansible, Play, task
+from tests.integration.control.conftest import Agent, Server
+from tests.integration.control.listener import deliver
+from tests.support import released
+from tests.support.waiting import until
+
+OPENSSL = {"name": "openssl", "version": "3.0.15-1", "old_version": "3.0.14-1", "action": "upgrade"}
+REASON = "No room on /var."
+FAILURE = {"success": False, "outcome": "disk_full", "reason": REASON}
+OPINION = Explanation(model="scripted", found=True, cause="A log fills the disk.", confidence="High")
+
+
+def take_order(agent: Agent, playing: Future[Play]) -> str:
+    """Wait for the playbook's next order, begin it as its agent, and return its ID."""
+
+    def open_orders() -> list[dict[str, Any]]:
+        assert not playing.done(), playing.result().said
+        return agent.client.get(f"/api/agent/{agent.id}/operations", params={"state": "open"}).json()["items"]
+
+    (order,) = until(open_orders, seconds=PATIENCE, pause=0.2)
+    order_id = order["record"]["id"]
+    agent.client.post(f"/api/operations/{order_id}/ack", json={"state": "running", "claim": "mine"}).raise_for_status()
+    return order_id
+
+
+def end_order(agent: Agent, order_id: str, result: dict[str, Any]) -> None:
+    deliver(agent, order_id, b"", claim="mine", **result).raise_for_status()
+
+
+def add_opinion(server: Server, order_id: str) -> None:
+    def settle(tx: Tx) -> None:
+        explanation.settle(tx, order_store.find(tx, order_id), OPINION, now())
+
+    server.in_store(settle)
+
+
+@pytest.mark.parametrize("version", [*released.RELEASED, "today"])
+def test_a_collection_patches_and_names_the_reason_of_a_failure(
+    version: str, ansible: Ansible, server: Server, admin: httpx.Client, enrol: Callable[..., Agent], tmp_path: Path
+) -> None:
+    collections = COLLECTIONS
+    if version != "today":
+        collections = released.extract(version, tmp_path, "ansible/collections") / "ansible/collections"
+    agent = enrol(platform="debian", platform_family="debian")
+    tasks = [
+        task(name, "operation", agent_id=agent.id, mode="apply") | {"ignore_errors": True}
+        for name in ("patched", "failed", "explained")
+    ]
+
+    with ThreadPoolExecutor() as pool:
+        playing = pool.submit(ansible.play, tasks, ANSIBLE_COLLECTIONS_PATH=str(collections))
+        end_order(agent, take_order(agent, playing), {"success": True, "package_list": [OPENSSL]})
+        failed = take_order(agent, playing)
+        end_order(agent, failed, FAILURE)
+        explained = take_order(agent, playing)
+        add_opinion(server, explained)  # before the end, so that the module's last look has it
+        end_order(agent, explained, FAILURE)
+        play = playing.result()
+
+    assert play["patched"].changed
+    assert play["patched"].result["operation"]["outcome"] == "ok"
+    assert play["failed"].result["msg"].endswith(f"disk_full. {REASON}")
+    assert REASON in play["explained"].result["msg"]
+    assert play["explained"].result["operation"]["explanation"]["cause"] == OPINION.cause
+    if version == "today":
+        assert play["explained"].result["msg"].endswith(f"disk_full. {REASON}")
+        assert play["failed"].result["operation"]["explanation"] is None
+
+    # Other callers keep the field as it was released, and the collection misses nothing else.
+    as_others_see_it = admin.get(f"/api/patches/{failed}").json()
+    assert as_others_see_it == play["failed"].result["operation"] | {"explanation": None}
+    assert "reason" not in admin.get(f"/api/patches/{explained}").json()["explanation"]
