@@ -40,7 +40,7 @@ from nanny_ops.machine.jobs.restart_job import restart
 from nanny_ops.machine.jobs.rollback_job import RollbackRun
 from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
-from nanny_ops.machine.launch.job_store import read_order, supervised, sync, write_result
+from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
@@ -113,8 +113,9 @@ class Supervisor:
         started = (self.directory / "started").exists() or journal.has_entries
         if not started and (self.directory / "cancel").exists():
             return _result(RunResult(Outcome.CANCELLED, NOTHING_CHANGED))
-        job = read_order(self.directory)
-        if problem := check_job(job, journal.facts.seal if started else self.seal):
+        stored = read_sealed(self.directory)
+        job = stored.job
+        if problem := check_job(stored, journal.facts.seal if started else self.seal):
             lost = RunResult(Outcome.UNKNOWN, SCRIPT_LOST)  # a job without a valid order must not be touched
             return _result(lost if started else RunResult(problem.outcome, problem.reason))
         with ExitStack() as stack:

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from nanny_ops.errors import MachineError, ValidationFailed
 from nanny_ops.machine.interface.plan import HookScript, KeySignature
-from nanny_ops.machine.interface.verbs import Job, ScriptJob, VerifySignature
-from nanny_ops.machine.launch.job_store import seal
+from nanny_ops.machine.interface.verbs import ScriptJob, VerifySignature
+from nanny_ops.machine.launch.job_store import SealedJob
 from nanny_ops.machine.targets.target import Problem
 from nanny_ops.machine.trust.signature import verify
 from nanny_ops.protocol.operation import Outcome
@@ -23,10 +23,14 @@ from nanny_ops.protocol.text.plural import counted
 _SEALS = fcntl.F_SEAL_WRITE | fcntl.F_SEAL_GROW | fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_SEAL
 
 
-def check_job(job: Job, wanted: str) -> Problem | None:
-    """Return why an order read from disk must not run: it was modified, or its signatures no longer verify."""
-    if seal(job) != wanted:
+def check_job(stored: SealedJob, wanted: str) -> Problem | None:
+    """Return why an order read from disk must not run: it was modified, is too new, or lacks valid signatures."""
+    if stored.seal != wanted:
         return Problem(Outcome.CHECKSUM_MISMATCH, "The order on disk is not the one that was verified; it was not run.")
+    if stored.unknown_options:  # to ignore one like ``clone_only`` would patch a guest that must stay untouched
+        names = ", ".join(stored.unknown_options)
+        return Problem(Outcome.AGENT_ERROR, f"The order has options of a later release ({names}); it was not run.")
+    job = stored.job
     if not isinstance(job, ScriptJob):
         return None
     scripts: list[ScriptJob | HookScript] = [job, *(job.plan.hooks if job.plan else [])]

@@ -47,21 +47,40 @@ class JobEntry:
     timeout_seconds: int
 
 
+@dataclass(frozen=True)
+class SealedJob:
+    """A job as it was read from its directory."""
+
+    job: Job
+    #: The SHA-256 of the bytes that ``job`` was read from. Another release would write the same job with other fields,
+    #: so the seal of a stored job must never be computed from ``job``.
+    seal: str
+    #: The options that a later release has set in the order, and that ``job`` lacks.
+    unknown_options: tuple[str, ...] = ()
+
+
 def seal(job: Job) -> str:
-    """Return the SHA-256 of a stored order, which includes the script's SHA-256 and its signers."""
+    """Return the SHA-256 of the order that :func:`write_order` stores; it has the script's SHA-256 and its signers."""
     return hashlib.sha256(_written(job)).hexdigest()
 
 
-def read_order(directory: Path) -> Job:
-    """Read a job's order and scripts back, each once; :func:`seal` says whether they are what was written."""
-    values: dict[str, Any] = json.loads((directory / "order.json").read_bytes())
+def read_sealed(directory: Path) -> SealedJob:
+    """Read a job's order and scripts back, each once, so that what is checked is also what runs."""
+    content = (directory / "order.json").read_bytes()
+    values: dict[str, Any] = json.loads(content)
     kind = JOBS[values.pop("kind", ScriptJob.kind)]
-    if kind is not ScriptJob:
-        return msgspec.convert(values, kind)
-    hooks = ((values.get("plan") or {}).get("hooks")) or []
-    for number, hook in enumerate(hooks):
-        hook["script"] = (directory / f"hook-{number}").read_bytes()
-    return msgspec.convert({**values, "script": (directory / "script").read_bytes()}, ScriptJob)
+    if kind is ScriptJob:
+        values["script"] = (directory / "script").read_bytes()
+        hooks = ((values.get("plan") or {}).get("hooks")) or []
+        for number, hook in enumerate(hooks):
+            hook["script"] = (directory / f"hook-{number}").read_bytes()
+    job: Job = msgspec.convert(values, kind)
+    return SealedJob(job, hashlib.sha256(content).hexdigest(), tuple(_unknown_options(values, asdict(job))))
+
+
+def read_order(directory: Path) -> Job:
+    """Read a job back without its seal, for a caller that does not run it."""
+    return read_sealed(directory).job
 
 
 def read_claim(directory: Path) -> str:
@@ -182,7 +201,8 @@ def directory_of(jobs_dir: Path, job_id: str) -> Path:
 def _written(job: Job) -> bytes:
     """Return the order without its scripts, which are beside it and are named by their SHA-256.
 
-    Scripts are written as earlier versions did, so that their orders keep their seals.
+    Releases up to 0.4.0 write an order again to check its seal. The bytes are those of 0.4.0, so that such an agent
+    can still end a job after its update was undone.
     """
     order = asdict(job)
     for snapshot in order.get("snapshots", ()):
@@ -206,6 +226,19 @@ def _written(job: Job) -> bytes:
     if job.images is None:
         del order["images"]
     return json.dumps(order, sort_keys=True).encode()
+
+
+def _unknown_options(stored: Any, known: Any) -> Iterator[str]:
+    """Yield the keys, at any depth, that only ``stored`` has; one with an empty value asks for nothing."""
+    if isinstance(stored, dict) and isinstance(known, dict):
+        for name, value in stored.items():
+            if name in known:
+                yield from _unknown_options(value, known[name])
+            elif value:
+                yield name
+    elif isinstance(stored, list) and isinstance(known, list | tuple):
+        for stored_item, known_item in zip(stored, known, strict=True):
+            yield from _unknown_options(stored_item, known_item)
 
 
 def _scripts(job: Job) -> dict[str, bytes]:

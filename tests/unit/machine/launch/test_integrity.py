@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.machine.interface.plan import HookScript, Plan
 from nanny_ops.machine.interface.verbs import ScriptJob
 from nanny_ops.machine.launch.integrity import check_job, sealed
-from nanny_ops.machine.launch.job_store import seal
+from nanny_ops.machine.launch.job_store import SealedJob, seal
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.operation import Outcome
 from tests.support.processes import TIME_LIMIT
@@ -35,13 +35,13 @@ def order(*hooks: HookScript) -> ScriptJob:
 
 def test_a_hook_that_was_swapped_or_is_not_signed_is_found() -> None:
     good = order(HOOK)
-    assert check_job(good, seal(good)) is None
+    assert check_job(SealedJob(good, seal(good)), seal(good)) is None
     for bad, outcome in (
         (replace(HOOK, script=b"#!/bin/sh\nrm\n"), Outcome.CHECKSUM_MISMATCH),
         (replace(HOOK, threshold=1), Outcome.SIGNATURE_INVALID),
     ):
         spoiled = order(bad)
-        problem = check_job(spoiled, seal(spoiled))
+        problem = check_job(SealedJob(spoiled, seal(spoiled)), seal(spoiled))
         assert problem is not None
         assert problem.outcome is outcome
 
