@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 
 import httpx
 
+from nanny_ops import __version__
 from nanny_ops.client.agent import AgentCalls
 from nanny_ops.client.api_error import MAX_WAIT, is_answer, refusal, wait_of
 from nanny_ops.client.authority import context
@@ -240,7 +241,13 @@ class Client(
 def _headers(token: str, team: str) -> dict[str, str]:
     if not team.isascii() or not team.isprintable():
         raise SettingsError(f"'{team}' is not a valid team name.")
-    return ({"Authorization": f"Bearer {token}"} if token else {}) | ({"Nanny-Team": team} if team else {})
+    # By its name, the control plane tells this client from older ones that fail on values which they do not know.
+    headers = {"User-Agent": f"nanny-ops/{__version__}"}
+    if token:
+        headers["Authorization"] = f"Bearer {token}"
+    if team:
+        headers["Nanny-Team"] = team
+    return headers
 
 
 def is_loopback(host: str) -> bool:

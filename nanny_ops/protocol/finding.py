@@ -111,6 +111,8 @@ class FindingGap:
 
     def describe(self) -> str:
         """Return a sentence such as ``Backups are not known for web1 (101).``."""
+        if self.kind not in TOPICS:  # from a later control plane
+            return f"The result of the check '{self.kind}' is not known for {self.names}."
         return f"{TOPICS[self.kind].unknown} not known for {self.names}."
 
 

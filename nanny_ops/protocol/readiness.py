@@ -130,6 +130,8 @@ class ReadinessReport:
 
     def headline(self) -> str:
         """Return the sentence of its state."""
+        if self.state not in _SENTENCES:  # from a later control plane
+            return f"Its state is '{self.state}'."
         return _SENTENCES[self.state].format(self.label(self.next_release) or "its next release")
 
     def state_text(self) -> str:

@@ -324,8 +324,9 @@ class TargetVerdict:
         return [reason.entry.words for reason in shown if TONES[reason.entry.level] != "plain"]
 
     def is_at_least(self, level: Level) -> bool:
-        """Return whether it has this level or a worse one."""
-        return LEVELS.index(self.level) <= LEVELS.index(level)
+        """Return whether it has this level or a worse one; a level of a later control plane counts as ``unknown``."""
+        own: Level = self.level if self.level in LEVELS else "unknown"
+        return LEVELS.index(own) <= LEVELS.index(level)
 
     def headlines(self) -> list[str]:
         """Return what no summary may cut: its state, what broke, the decisive line, the suspect, and the lost time."""

@@ -22,10 +22,15 @@ KINDS = {
 }
 
 
+def words_for(kind: str) -> tuple[str, str]:
+    """Return the noun of a kind and what ending it means, also for a kind that only a later control plane knows."""
+    return KINDS.get(kind, (kind.replace("_", " "), "ended"))
+
+
 def report(found: Sequence[LeftBehind]) -> None:
     """Print what was ended, or on standard error what still works and how to end it."""
     for item in found:
-        noun, ended = KINDS[item.kind]
+        noun, ended = words_for(item.kind)
         state = f"is {ended}" if item.ended else "that it made still works"
         typer.echo(plain(f"The {noun} '{item.name}' ({item.id}) {state}."), err=not item.ended)
     if found and not found[0].ended:

@@ -172,7 +172,7 @@ def _current(*, from_stdin: bool) -> str:
 def _row(user: User) -> dict[str, Any]:
     held = [f"{role} in {user.team_names.get(team, team)}" for team, role in sorted(user.roles.items())]
     role = "admin" if user.is_admin else ", ".join(held)
-    left = [f"{left_behind.KINDS[item.kind][0]} {item.name}" for item in user.left_behind]
+    left = [f"{left_behind.words_for(item.kind)[0]} {item.name}" for item in user.left_behind]
     return {**asdict(user), "role": role, "left_behind": left}
 
 

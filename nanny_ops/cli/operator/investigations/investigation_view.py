@@ -34,7 +34,7 @@ def action_line(action: ProposedAction) -> str:
         "checking": f"approved; it runs if {action.check_id} confirms it",
         "ordered": f"ordered as {action.order_id}",
         "dropped": f"dropped. {action.reason}",
-    }[action.state]
+    }.get(action.state, action.state)
     return plain(f"{action.number}. {effect(action)}: {state}")
 
 

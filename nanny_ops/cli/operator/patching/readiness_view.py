@@ -16,7 +16,7 @@ def check_lines(checks: Sequence[Check], label: str = "") -> list[str]:
     """Return a paragraph for each check; ``label`` stands in for their levels."""
     lines: list[str] = []
     for check in checks:
-        lines += ["", printable(f"{label or _LEVELS[check.level]}: {check.name}")]
+        lines += ["", printable(f"{label or _LEVELS.get(check.level, check.level)}: {check.name}")]
         lines += [*_indented(check.text), *_indented(check.remedy)]
     return lines
 
