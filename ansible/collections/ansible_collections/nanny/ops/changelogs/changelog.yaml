@@ -163,5 +163,9 @@ releases:
     release_date: '2026-12-29'
   0.5.0:
     changes:
-      release_summary: Fixes for the collection 0.4.0.
+      bugfixes:
+      - investigation - an approved patch gets a snapshot, the health check and a
+        rollback without ``careful``, which adds only the restart of services.
+      - order - a failed patch ends with its reason, where it said ``None``.
+      release_summary: A failed patch names its reason, and an approved patch is protected.
     release_date: '2026-12-30'
