@@ -23,11 +23,24 @@ NIGHT = (
     "tests/machines/test_verdicts.py",
     "tests/machines/test_wordpress_nights.py",
 )
-#: A promise to users -> the test that proves it in every run of CI, although the rest of its file is in a shard.
+LAST_RELEASE = list(RELEASED)[-1]
+#: A promise to users -> the test that proves it in every run of CI, even if the rest of its file is in a shard.
 PROMISES = {
     "the last release is upgraded with its data": (
         "tests/machines/test_upgrade.py::test_the_container_of_a_released_installer_is_upgraded_with_its_node"
-        f"[{list(RELEASED)[-1]}]"
+        f"[{LAST_RELEASE}]"
+    ),
+    "the released collection patches through today's control plane": (
+        "tests/integration/collection/test_released_collections.py"
+        f"::test_a_collection_patches_and_names_the_reason_of_a_failure[{LAST_RELEASE}]"
+    ),
+    "today's collection patches": (
+        "tests/integration/collection/test_released_collections.py"
+        "::test_a_collection_patches_and_names_the_reason_of_a_failure[today]"
+    ),
+    "the join line joins a node": (
+        "tests/machines/test_getting_started.py"
+        "::test_the_three_commands_lead_to_a_night_and_the_printed_line_joins_a_node[bookworm]"
     ),
     "a Compose project is rolled back": (
         "tests/integration/applications/test_verdict.py"
