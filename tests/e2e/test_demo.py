@@ -144,7 +144,6 @@ def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_command
     the_night_has_closed_a_cve_by_restarting_its_service(demo)
     the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo)
     each_command_of_the_readme_has_something_to_show(demo)
-    the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo)
     each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo)
 
 
@@ -211,17 +210,6 @@ def each_command_of_the_readme_has_something_to_show(demo: Demo) -> None:
     assert "/srv/data" in next(shown for line, shown in readme.items() if line.startswith("investigate"))
 
 
-def the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) -> None:
-    demo.output("image enable")
-    assert "the pull failed" in demo.output("patch cache1 --images --yes")
-    assert "Debian 13" in demo.output("release-upgrade run mail1 --override dovecot --yes")
-    rehearsed = demo.call("patch db1 --rehearse --yes")
-    assert rehearsed.code == 14, rehearsed
-    assert rehearsed.flaws() == []
-    assert "rehearsal" in rehearsed.stdout
-    assert "legacy_cart" in rehearsed.stdout
-
-
 def each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo: Demo) -> None:
     demo.output("reboot web1 --yes")
     demo.output("patch 101 --dry-run")  # the newest order has succeeded, and has an output
@@ -235,6 +223,19 @@ def each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo:
             if printed.flaws() or is_silent or (printed.code == 0) != is_known:
                 failed[line] = (printed.code, printed.flaws(), printed.stderr[-300:])
     assert failed == {}
+
+
+@pytest.mark.repeat
+def test_the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) -> None:
+    """These take minutes, and have tests of their own; this shows only that the demo is prepared for them."""
+    demo.output("image enable")
+    assert "the pull failed" in demo.output("patch cache1 --images --yes")
+    assert "Debian 13" in demo.output("release-upgrade run mail1 --override dovecot --yes")
+    rehearsed = demo.call("patch db1 --rehearse --yes")
+    assert rehearsed.code == 14, rehearsed
+    assert rehearsed.flaws() == []
+    assert "rehearsal" in rehearsed.stdout
+    assert "legacy_cart" in rehearsed.stdout
 
 
 @pytest.mark.repeat
