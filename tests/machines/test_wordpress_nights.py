@@ -34,7 +34,7 @@ def test_each_mail_of_the_first_night_has_the_line_the_package_and_the_next_step
     assert any("weekly" in mail[:40] for mail in mails), night["mails"]
     for mail in mails:
         assert "class-wp-forgotten.php" in mail
-        assert re.search(r"Suspect: wordpress \S+ \(likely", mail)
+        assert re.search(r"Suspect: wordpress \S+ \(very likely", mail)
         assert re.search(
             rf"Next: the next run holds back wordpress \S+, and installs the {others} other updates\.", mail
         )
@@ -45,7 +45,8 @@ def test_the_second_night_installs_debians_updates_and_holds_back_only_wordpress
     assert night["target"]["outcome"] == "ok", night["output"]
     assert night["target"]["verdict"]["level"] in ("success", "warning"), night["target"]
     assert night["updated"] == ["apache2", "libapache2-mod-php8.2", "mariadb-server"]
-    assert night["pending"] == ["wordpress"]
+    # If Debian has an update of the translations, apt keeps that too, since it needs the new WordPress.
+    assert set(night["pending"]) - {"wordpress-l10n"} == {"wordpress"}
     assert [mail for mail in night["mails"] if "rolled back" in mail] == []
 
 
