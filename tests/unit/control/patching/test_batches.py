@@ -133,7 +133,9 @@ def test_more_targets_cost_no_more_queries(site: Database, now: datetime) -> Non
         return cost_of(site, lambda tx: batches.plan(tx, PERSON, request, "", now)).queries
 
     one, all_ = replace(ASKED, select=Select(vmids=[100])), replace(ASKED, select=Select(kinds=["lxc"]))
-    assert cost(all_) == cost(one) + 1  # with any stopped guest, one query finds the reboots under way
+    # With any stopped guest, one query finds the reboots under way.
+    # With any node that has no agent, one finds the agents that wait for it.
+    assert cost(all_) == cost(one) + 2
     written: list[str] = []
     event.listen(site.engine, "before_cursor_execute", lambda *told: written.append(told[2]))
     counts = []
