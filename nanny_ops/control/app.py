@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 import structlog
+from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from fastapi import FastAPI
 
 from nanny_ops import __version__
@@ -138,6 +139,13 @@ def _make_investigator(
     return Investigator(database, settings, counts, Planner(settings, advisor, clock), approvals, clock)
 
 
+def _make_ticker(state: State) -> AsyncIOScheduler:
+    ticker = scheduler.Ticker(
+        state.database, state.settings, state.counts, legacy.complete_confirmed, schedule_pulse=state.schedule_pulse
+    )
+    return scheduler.make(ticker, state.investigator.expire_overdue)
+
+
 def _make_explainer(state: State) -> Worker:
     def clock() -> datetime:
         return state.clock()
@@ -164,14 +172,14 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:
         opening = asyncio.create_task(_open(state, runner))
-        ticker = scheduler.make(
-            scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed),
-            state.investigator.expire_overdue,
-        )
+        ticker = _make_ticker(state)
+        clock = Worker(Bus(), partial(scheduler.follow_clock, ticker), failure="clock not checked", retry=15)
 
         def start_workers(_task: object) -> None:
             if state.phase == "ready":
-                for worker in (ticker, executor, driver, notifier, refresher, matcher, explainer, presence, load):
+                state.schedule_pulse.beat()
+                workers = (executor, driver, notifier, refresher, matcher, explainer, presence, load)
+                for worker in (ticker, clock, *workers):
                     worker.start()
 
         opening.add_done_callback(start_workers)
@@ -183,6 +191,7 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
                 ticker.shutdown(wait=False)
             opening.cancel()
             await asyncio.gather(opening, return_exceptions=True)
+            await clock.stop()
             await refresher.stop()
             await matcher.stop()
             await explainer.stop()

@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -31,6 +31,7 @@ from nanny_ops.control.rollouts import approval, removal_window
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
+from nanny_ops.control.support.pulse import Pulse
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.text.clock import now
 
@@ -46,6 +47,8 @@ RETENTION_PAUSE = 0.1
 ROLLUP_BATCH = 500
 #: Seconds after which a partial result upload that no longer grows counts as abandoned.
 ABANDONED = 3600
+#: Seconds between two looks at the system clock, and the smallest step back that makes the timers start anew.
+CLOCK_INTERVAL, CLOCK_STEP = 5, 2
 
 
 @dataclass(frozen=True)
@@ -58,6 +61,8 @@ class Ticker:
     #: Ends and returns orders whose result follows from other reports; runs before orders expire.
     complete: Callable[[Tx, datetime], list[StoredOrder]]
     clock: Callable[[], datetime] = now
+    #: Beats after each sweep of the schedules; ``/health`` reads it.
+    schedule_pulse: Pulse = field(default_factory=Pulse)
 
 
 def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOScheduler:
@@ -68,7 +73,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler.add_job(_guarded(lambda: _expire(ticker)), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
     scheduler.add_job(_guarded(lambda: _retain(ticker)), "interval", seconds=RETENTION_INTERVAL, next_run_time=first)
     sweeps += (partial(_investigate_patches, ticker), partial(_schedule_scans, ticker, of_new=True))
-    sweeps += (partial(schedule_tick.advance_schedules, ticker.database, ticker.clock),)
+    sweeps += (partial(_advance_schedules, ticker),)
     sweeps += (Refresher(ticker.database, ticker.settings, ticker.clock).tick,)
     if not ticker.database.sqlite:  # another control plane may have changed them
         sweeps += (partial(runtime_setting.refresh, ticker.database, ticker.settings),)
@@ -93,6 +98,26 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     address = AddressWatch(ticker.database, ticker.settings, ticker.clock)
     scheduler.add_job(_guarded(address.tick), "interval", seconds=FLEET_INTERVAL, next_run_time=first)
     return scheduler
+
+
+async def follow_clock(scheduler: AsyncIOScheduler) -> float:
+    """Run the tasks now if the system clock was set back, and return the seconds until the next look.
+
+    APScheduler keeps a time of day for each task, so after a step back of two hours it would rest for two hours. Call
+    this from a loop that sleeps by the monotonic clock.
+    """
+    moment, step = now(), timedelta(seconds=CLOCK_STEP)
+    waiting = [job for job in scheduler.get_jobs() if job.next_run_time - moment > job.trigger.interval + step]
+    if waiting:
+        log.warning("clock set back, timers restarted", timers=len(waiting))
+    for job in waiting:
+        job.modify(next_run_time=moment)
+    return CLOCK_INTERVAL
+
+
+async def _advance_schedules(ticker: Ticker) -> None:
+    await schedule_tick.advance_schedules(ticker.database, ticker.clock)
+    ticker.schedule_pulse.beat()
 
 
 async def _expire(ticker: Ticker) -> None:

@@ -23,6 +23,7 @@ from nanny_ops.control.orders.store.shared_output_store import outputs_in
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.scripts.signing import Signer
+from nanny_ops.control.support.pulse import Pulse
 from nanny_ops.protocol.agents.dialect import Dialect
 from nanny_ops.protocol.agents.metrics import SystemMetrics
 from nanny_ops.protocol.diagnosis import DiagnosticStep
@@ -80,6 +81,8 @@ class State(Services):
     models: ModelCache | None = None
     #: None with SQLite, which has only one control plane.
     membership: Membership | None = None
+    #: Beats after each sweep of the schedules.
+    schedule_pulse: Pulse = field(default_factory=Pulse)
     readings: Readings = field(default_factory=Readings)
     replacements: Replacements = field(default_factory=Replacements)
 

@@ -18,6 +18,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import breaker_store, order_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.text.clock import now
+from tests.support.waiting import until_async
 from tests.unit.control.sqlite_store import with_store
 
 
@@ -52,6 +53,7 @@ async def test_a_tick_without_database_is_a_warning_not_a_crash(tmp_path: Path) 
             await job.func()
     state.database.close()
     assert ("warning", "tick failed") in {(entry["log_level"], entry["event"]) for entry in logged}
+    assert ticker.schedule_pulse.last_beat is None
 
 
 async def test_usage_is_rolled_up_and_silence_noted_by_the_tick(tmp_path: Path) -> None:
@@ -106,4 +108,25 @@ async def test_tick_prunes_old_orders_and_exports_paused_nodes(tmp_path: Path) -
     told = generate_latest(state.counts.registry).decode().splitlines()
     assert {'nanny_rows_pruned_total{what="operations"} 1.0', "nanny_nodes_resting 1.0"} <= set(told)
     assert "nanny_agents_duplicate 1.0" in told
+    state.database.close()
+
+
+async def test_schedules_are_swept_again_after_the_clock_was_set_back(tmp_path: Path) -> None:
+    state = make_state(Settings(data_dir=with_store(tmp_path)))
+    prepare(state.database)
+    state.database.start()
+    ticker = scheduler.Ticker(state.database, state.settings, state.counts, legacy.complete_confirmed)
+    timers = scheduler.make(ticker)
+    timers.start(paused=True)
+    planned = {job.id: job.next_run_time for job in timers.get_jobs()}
+    await scheduler.follow_clock(timers)
+    assert {job.id: job.next_run_time for job in timers.get_jobs()} == planned
+
+    for job in timers.get_jobs():  # as if they had been planned by a clock that was two hours ahead
+        job.modify(next_run_time=job.next_run_time + timedelta(hours=2))
+    timers.resume()
+    await scheduler.follow_clock(timers)
+    await until_async(lambda: ticker.schedule_pulse.last_beat is not None, "a sweep of the schedules")
+    timers.shutdown(wait=False)
+    await until_async(lambda: not timers.running, "the end of the timers")
     state.database.close()

@@ -13,6 +13,7 @@ from nanny_ops.control.http import browser
 from nanny_ops.control.http.caller import person
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.state import Control, State
+from nanny_ops.control.support.pulse import STALLED
 from nanny_ops.errors import Unavailable
 from nanny_ops.protocol.text.clock import stamp
 
@@ -44,17 +45,17 @@ RETRY = {"Retry-After": "5"}
 
 
 @router.get(
-    "/health", response_model=Health, responses={503: {"description": "Starting, draining, or nothing can be stored"}}
+    "/health", response_model=Health, responses={503: {"description": "Starting, draining, or unhealthy; see detail"}}
 )
 async def get_health(control: Control) -> JSONResponse:
-    """Return whether requests are served and changes can be stored; no sign-in."""
+    """Return whether requests are served, changes can be stored and schedules start; no sign-in."""
     ready = control.phase == "ready"
     body = {
         "status": "healthy" if ready else control.phase,
         "timestamp": stamp(control.clock()),
         "version": __version__,
     }
-    if ready and (problem := await storage_problem(control.database, control.settings)):
+    if ready and (problem := await _problem(control)):
         ready, body = False, body | {"status": "unhealthy", "detail": problem}
     return JSONResponse(body, 200 if ready else 503, headers=None if ready else RETRY)
 
@@ -112,6 +113,18 @@ async def export_process_metrics(control: Control) -> Response:
     control.counts.backlog.set(control.database.backlog)
     control.counts.writable.set(not await storage_problem(control.database, control.settings))
     return Response(generate_latest(control.counts.registry), media_type=CONTENT_TYPE_LATEST)
+
+
+async def _problem(control: State) -> str:
+    """Return why a control plane that serves requests is unhealthy, else an empty string."""
+    if problem := await storage_problem(control.database, control.settings):
+        return problem
+    if control.schedule_pulse.has_stalled():
+        return (
+            f"The schedules have not been checked for {STALLED // 60} minutes or more, so no run begins."
+            " Look for the cause in the control plane's log, and restart it."
+        )
+    return ""
 
 
 async def _database(control: State) -> str:

@@ -1,4 +1,4 @@
-"""Clusters among the dependencies, and a storage that takes nothing."""
+"""Clusters among the dependencies, a storage that takes nothing, and schedules that are not swept."""
 
 from datetime import datetime, timedelta
 
@@ -7,6 +7,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db import storage_fault
+from nanny_ops.control.support.pulse import STALLED, Pulse
 
 
 def test_a_cluster_that_nobody_reports_is_not_healthy(fleet: TestClient, now: datetime) -> None:
@@ -45,3 +46,14 @@ def test_a_database_that_cannot_grow_is_not_healthy_until_it_has_stored_somethin
     database.write_now(lambda tx: tx.connection.exec_driver_sql("PRAGMA max_page_count=1000000").all())
     assert fleet.post("/api/patches", json={"agent_id": "a1", "mode": "dry-run"}).status_code == 201
     assert not says_unhealthy(fleet, cause)
+
+
+def test_a_control_plane_is_unhealthy_while_its_schedules_are_not_swept(fleet: TestClient) -> None:
+    pulse = fleet.app.state.control.schedule_pulse = Pulse(monotonic=lambda: 1000.0, last_beat=1001.0 - STALLED)
+    assert fleet.get("/health").status_code == 200
+    pulse.last_beat = 1000.0 - STALLED
+    answer = fleet.get("/health")
+    assert answer.status_code == 503
+    assert answer.json()["status"] == "unhealthy"
+    pulse.beat()
+    assert fleet.get("/health").status_code == 200
