@@ -65,7 +65,7 @@ def test_ci_runs_and_times_every_stage_and_fails_if_one_does(tmp_path: Path, fai
     done, calls = _ci(tmp_path, failing)
     assert calls == STAGES
     assert done.returncode == (0 if failing == "nothing" else 1)
-    assert list(durations.read_measured(tmp_path / ".cache/durations").stages) == STAGES
+    assert re.findall(r"(?m) min  (.*)$", done.stdout) == [*STAGES, "in all"]
 
 
 def test_ci_ends_with_the_tests_that_have_failed(tmp_path: Path) -> None:

@@ -15,9 +15,8 @@ from tests.support.tree import ROOT
 
 TABLE = ROOT / "tests/durations.tsv"
 HEADER = "kind\tname\twall seconds\tCPU seconds"
-#: A run leaves its figures here: a file for each process of pytest, and one of the stages.
+#: A run leaves its figures here: a file for each process of pytest.
 MEASURED = ROOT / ".cache/durations"
-STAGES = "stages"
 #: The folders whose tests can be quick: the others need a server, a container or a machine.
 UNITS = ("tests/unit/", "tests/conventions/", "tests/spec/")
 #: A test with one of these marks is never quick: it needs more than Python, or waits, or is a test again.
@@ -41,14 +40,13 @@ class Seconds:
 
 @dataclass
 class Durations:
-    """Stages of CI, files by their path, and test functions by their name alone, so that they may move."""
+    """Files by their path, and test functions by their name alone, so that they may move."""
 
-    stages: dict[str, Seconds] = field(default_factory=dict)
     files: dict[str, Seconds] = field(default_factory=dict)
     functions: dict[str, Seconds] = field(default_factory=dict)
 
     def by_kind(self) -> dict[str, dict[str, Seconds]]:
-        return {"stage": self.stages, "file": self.files, "function": self.functions}
+        return {"file": self.files, "function": self.functions}
 
 
 def function_of(nodeid: str) -> str:
@@ -98,19 +96,14 @@ def read_measured(folder: Path) -> Durations:
             files[file_of(nodeid)] += seconds
         if can_be_quick(nodeid, marks):
             functions[function_of(nodeid)] += seconds
-    measured = Durations(files=dict(files), functions=dict(functions))
-    if (folder / STAGES).exists():
-        for line in (folder / STAGES).read_text().splitlines():
-            name, wall = line.split("\t")
-            measured.stages[name] = Seconds(float(wall))
-    return measured
+    return Durations(files=dict(files), functions=dict(functions))
 
 
 def updated(old: Durations, measured: Durations, root: Path = ROOT) -> Durations:
     """Return what is slow and still exists; what was not measured keeps its figure."""
     source = "".join(path.read_text() for folder in UNITS for path in (root / folder).rglob("test_*.py"))
     existing = set(re.findall(r"def (test_\w+)", source))
-    new = Durations(stages=old.stages | measured.stages)
+    new = Durations()
     for name, seconds in (old.files | measured.files).items():
         if seconds.wall >= LONG_FILE and (root / name).exists():
             new.files[name] = seconds

@@ -15,15 +15,12 @@ def test_the_table_gets_what_is_slow_and_keeps_what_did_not_run(tmp_path: Path) 
     lines = [f"{FILE}::test_slow[{case}]\t20\t3\tparametrize" for case in (1, 2)]
     lines += [f"{FILE}::test_mended\t0\t0\t", f"{FILE}::test_repeated[postgres]\t90\t90\tpostgres,repeat"]
     (tmp_path / "1.tsv").write_text("\n".join(lines))
-    (tmp_path / durations.STAGES).write_text("lint\t200\n")
     old = Durations(
-        stages={"lint": Seconds(100), "setup": Seconds(50)},
         files={"tests/unit/test_gone.py": Seconds(99, 9)},
         functions=dict.fromkeys(("test_mended", "test_unmeasured", "test_gone"), Seconds(7, 7)),
     )
     durations.write(durations.updated(old, durations.read_measured(tmp_path), tmp_path), tmp_path / "table")
     assert durations.read(tmp_path / "table") == Durations(
-        stages={"lint": Seconds(200), "setup": Seconds(50)},
         files={FILE: Seconds(40, 6)},
         functions={"test_slow": Seconds(40, 6), "test_unmeasured": Seconds(7, 7)},
     )
