@@ -45,17 +45,15 @@ def due(passes: Mapping[str, Pass], commit: str, shards: Sequence[Shard] = SHARD
 def turns(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS) -> list[list[Shard]]:
     """Divide the shards into turns that each fit into a run of CI.
 
-    A shard that is longer, or has no recorded duration, is a turn by itself. Only recorded durations count, and never
-    the clock, so a commit gets the same tests on a slow day.
+    A longer shard is a turn by itself. One that has never passed is left to ``./run test due``, since nothing says that
+    it ends within CI's time. Only recorded durations count, so a commit gets the same tests on a slow day.
     """
-
-    def seconds(shard: Shard) -> int:
-        return passes[shard.name].seconds if shard.name in passes else ROOM
-
     found: list[list[Shard]] = []
     for shard in shards:
+        if shard.name not in passes:
+            continue
         for turn in found:
-            if sum(map(seconds, turn)) + seconds(shard) <= ROOM:
+            if sum(passes[one.name].seconds for one in (*turn, shard)) <= ROOM:
                 turn.append(shard)
                 break
         else:

@@ -207,7 +207,10 @@ def run_due(options: Sequence[str], runner: Runner) -> list[str]:
 
 def run_turn(options: Sequence[str], runner: Runner) -> list[str]:
     """Run the shards that CI takes for this commit."""
-    turns = selection.turns(passes.read())
+    recorded = passes.read()
+    if unrecorded := [shard.name for shard in SHARDS if shard.name not in recorded]:
+        print(f"In no turn until ./run test due has recorded a pass: {', '.join(unrecorded)}.")
+    turns = selection.turns(recorded)
     return run_shards(selection.in_turn(turns, selection.commit_count()), options, runner)
 
 
