@@ -8,7 +8,7 @@ from tests.support.shards import SHARDS, Shard
 from tests.support.tree import ROOT, git
 
 #: Seconds that a run of CI has for shards, after the tests of every run.
-ROOM = 8 * 60
+ROOM = 12 * 60
 
 
 def mirrors(changed: Iterable[str]) -> list[str]:
@@ -45,12 +45,12 @@ def due(passes: Mapping[str, Pass], commit: str, shards: Sequence[Shard] = SHARD
 def turns(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS) -> list[list[Shard]]:
     """Divide the shards into turns that each fit into a run of CI.
 
-    A longer shard is a turn by itself. One that has never passed is left to ``./run test due``, since nothing says that
-    it ends within CI's time. Only recorded durations count, so a commit gets the same tests on a slow day.
+    A shard that is longer, or has never passed, is in none, since it could carry the run past its time limit. Only
+    recorded durations count, so a commit gets the same tests on a slow day.
     """
     found: list[list[Shard]] = []
     for shard in shards:
-        if shard.name not in passes:
+        if shard.name not in passes or passes[shard.name].seconds > ROOM:
             continue
         for turn in found:
             if sum(passes[one.name].seconds for one in (*turn, shard)) <= ROOM:

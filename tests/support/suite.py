@@ -207,10 +207,9 @@ def run_due(options: Sequence[str], runner: Runner) -> list[str]:
 
 def run_turn(options: Sequence[str], runner: Runner) -> list[str]:
     """Run the shards that CI takes for this commit."""
-    recorded = passes.read()
-    if unrecorded := [shard.name for shard in SHARDS if shard.name not in recorded]:
-        print(f"In no turn until ./run test due has recorded a pass: {', '.join(unrecorded)}.")
-    turns = selection.turns(recorded)
+    turns = selection.turns(passes.read())
+    if left := [shard.name for shard in SHARDS if not any(shard in turn for turn in turns)]:
+        print(f"In no turn, since no recorded pass fits into CI; ./run test due runs them: {', '.join(left)}.")
     return run_shards(selection.in_turn(turns, selection.commit_count()), options, runner)
 
 

@@ -47,15 +47,16 @@ def test_a_turn_has_the_shards_that_fit_together() -> None:
     assert selection.turns(took(one=0.6, two=0.6, three=0.3), SOME) == [[ONE, THREE], [TWO]]
 
 
-def test_a_long_shard_is_a_turn_by_itself_and_one_without_a_duration_is_in_none() -> None:
-    assert selection.turns(took(one=1.5, three=0.1), SOME) == [[ONE], [THREE]]
+def test_a_shard_that_is_too_long_or_has_no_duration_is_in_no_turn() -> None:
+    assert selection.turns(took(one=1.5, three=0.1), SOME) == [[THREE]]
 
 
-def test_successive_commits_take_every_recorded_shard_once() -> None:
+def test_successive_commits_take_every_shard_that_fits_once() -> None:
     recorded = passes.read()
     turns = selection.turns(recorded)
     taken = [shard.name for commits in range(100, 100 + len(turns)) for shard in selection.in_turn(turns, commits)]
-    assert sorted(taken) == sorted(recorded)
+    assert taken
+    assert sorted(taken) == sorted(name for name, last in recorded.items() if last.seconds <= selection.ROOM)
 
 
 def test_a_shard_is_found_by_name_or_number() -> None:
