@@ -295,6 +295,8 @@ class PatchReport:
     discarded_seconds: Annotated[int, Ge(0), Le(2**31 - 1)] | None = None
     #: With ``rehearse``; ``evidence`` and ``suspects`` are those of the clone if that broke.
     rehearsal: Rehearsal | None = None
+    #: How the job has ended, as a value of ``StepEnd``; empty if its outcome says all, and from agents before 0.5.0.
+    end: Word = ""
     #: State of the target before and after the job.
     found: LeftIn = ""
     left_in: LeftIn = ""

@@ -66,6 +66,8 @@ class RebootResult:
     reason: Annotated[str, MaxLen(REASON_CAP)] = ""
     before: Annotated[str, MaxLen(MARK_CAP)] = ""
     after: Annotated[str, MaxLen(MARK_CAP)] = ""
+    #: How it has ended, as a value of ``StepEnd``; empty if its outcome says all, and from agents before 0.5.0.
+    end: Annotated[str, MaxLen(64)] = ""
     lease: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     claim: Claim = ""
 

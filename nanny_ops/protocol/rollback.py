@@ -22,6 +22,8 @@ class RollbackRequest:
     #: The name of the snapshot.
     snapshot: SnapshotName
     timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
+    #: Whether the guest is started afterwards even if it is stopped now, as after a reboot from which it did not return.
+    start: bool = False
     #: When it expires if its agent has not started it; by default after 15 minutes.
     expires_at: Annotated[str, MaxLen(64)] = ""
 

@@ -73,7 +73,8 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         """Return the marks of the target; a success needs two that differ. Raises ValidationFailed."""
         if succeeded and not (result.before and result.after and result.before != result.after):
             raise ValidationFailed("after must differ from before, or the reboot is not proved.", field="after")
-        return {"before": plain(result.before), "after": plain(result.after)}
+        marks = {"before": plain(result.before), "after": plain(result.after)}
+        return marks | {"end": plain(result.end)} if result.end else marks
 
     def to_record(self, order: StoredOrder) -> RebootRecord:
         """Return a reboot as its agent gets it."""

@@ -113,5 +113,7 @@ class RebootProof:
 
     before: str = ""
     after: str = ""
+    #: As in ``RebootResult``.
+    end: str = ""
     #: Microseconds since 1970.
     began_at: int | None = None

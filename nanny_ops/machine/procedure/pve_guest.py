@@ -8,6 +8,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import LeftIn
 
@@ -43,6 +44,7 @@ class PveGuest:
             raise StepFailed(
                 Outcome.TARGET_LOST,
                 f"Guest {self.vmid} has moved from node {self.node} to {found['node']}; send the order to that node.",
+                end=StepEnd.MOVED,
             )
         return found
 

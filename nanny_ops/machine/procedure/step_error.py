@@ -9,6 +9,7 @@ from nanny_ops.errors import (
     ProxmoxGone,
 )
 from nanny_ops.machine.targets.target import Problem
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 
 _OUTCOMES: tuple[tuple[type[MachineError], Outcome], ...] = (
@@ -23,8 +24,14 @@ _OUTCOMES: tuple[tuple[type[MachineError], Outcome], ...] = (
 class StepFailed(Exception):
     """A step has failed and the job must end."""
 
-    def __init__(self, outcome: Outcome, reason: str, *, says_unchanged: bool = False) -> None:
-        """Store the outcome and the reason, which is a sentence and may say already that nothing was changed."""
+    def __init__(
+        self, outcome: Outcome, reason: str, *, says_unchanged: bool = False, end: StepEnd | None = None
+    ) -> None:
+        """Store the outcome and the reason, which is a sentence and may say already that nothing was changed.
+
+        ``end`` names the way of failing where the outcome alone does not.
+        """
+        self.end = end
         self.says_unchanged = says_unchanged
         self.problem = Problem(outcome, reason)
         super().__init__(reason)

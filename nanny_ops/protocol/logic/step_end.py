@@ -1,0 +1,163 @@
+"""The ways in which a step of a patch can end, and the one table that says what follows each.
+
+A step is the patch itself, the reboot, a health check or a rollback. Whoever sees a step end gives that end a name: a
+job on the node, or the control plane for an order that never began. Nobody decides more than that name. The node reads
+the table for a rollback within its job, and a rollout reads it for everything after a job.
+
+To add a way of failing, add a member to :class:`StepEnd` and its row to :data:`TABLE`, and name it where it is seen.
+``docs/development/patch-path.md`` has an example.
+"""
+
+from enum import Enum, StrEnum, auto
+from typing import NamedTuple
+
+
+class StepEnd(StrEnum):
+    """How a step has ended. The values are sent by agents and stored, so they never change."""
+
+    #: The step did its work, and the target is as healthy as before, as far as the step has looked.
+    DONE = "done"
+
+    # The step has changed nothing.
+    #: Somebody cancelled the order before it began.
+    CANCELLED = "cancelled"
+    #: The order waited until the window had no time left for it.
+    OUT_OF_TIME = "out_of_time"
+    #: The agent did not fetch the order.
+    NOT_FETCHED = "not_fetched"
+    #: The guest is on another node now.
+    MOVED = "moved"
+    #: The guest was not running, as during a migration or a backup in the mode ``stop``.
+    NOT_RUNNING = "not_running"
+    #: Proxmox VE has locked the guest, mostly for its backup.
+    LOCKED = "locked"
+    #: The target could not resolve the name of a repository, or could not connect to it.
+    NO_NETWORK = "no_network"
+    #: The node lacks quorum, its API or a storage of the guest does not answer, or HA would not carry out a rollback.
+    NODE_NOT_READY = "node_not_ready"
+    #: The storage lacks room for the update or for a rollback, which no waiting mends.
+    NO_WAY_BACK = "no_way_back"
+
+    # The target was changed, and is broken.
+    #: The health check, a probe or a hook that must succeed has failed.
+    UNHEALTHY = "unhealthy"
+    #: The guest ran before its reboot, and Proxmox VE cannot start it.
+    DID_NOT_START = "did_not_start"
+    #: The virtual machine was started, and neither its guest agent nor its network shows that it has booted.
+    DID_NOT_BOOT = "did_not_boot"
+
+    # The target was changed and serves as before, but the package manager stopped at a package.
+    #: The job has put the package manager in order again, without the new version of that package.
+    INSTALLATION_REPAIRED = "installation_repaired"
+    #: The package is left half installed, and a rollback would discard little.
+    INSTALLATION_STOPPED = "installation_stopped"
+    #: The package is left half installed, and a rollback would discard too much of what the guest has written.
+    INSTALLATION_STOPPED_LATE = "installation_stopped_late"
+
+    # The target was changed, and its health is in doubt.
+    #: The node lost sight of the guest before it had checked it: the guest moved, or Proxmox VE did not answer.
+    OUT_OF_SIGHT = "out_of_sight"
+    #: The virtual machine serves after its reboot, but its guest agent is silent, so it cannot be checked.
+    AGENT_SILENT = "agent_silent"
+    #: Any other failure. The outcome and the report of the order say how much is known.
+    FAILED = "failed"
+
+    # The guest was rolled back.
+    #: It was checked afterwards, and is as healthy as before its patch.
+    ROLLED_BACK = "rolled_back"
+    #: It was not checked afterwards: the rollback was an order of its own, or HA started the guest on another node.
+    ROLLED_BACK_UNCHECKED = "rolled_back_unchecked"
+    #: The rollback failed, or the guest is not healthy after it.
+    ROLLBACK_FAILED = "rollback_failed"
+
+
+class Change(Enum):
+    """What a step has done to its target."""
+
+    NOTHING = auto()
+    SOUND = auto()
+    BROKEN = auto()
+    HALF_INSTALLED = auto()
+    IN_DOUBT = auto()
+    UNDONE = auto()
+
+
+class Next(Enum):
+    """What follows the end of a step."""
+
+    #: Take the next step, or end the target as succeeded.
+    GO_ON = auto()
+    #: Order the step again as soon as a window has time for it.
+    REPEAT = auto()
+    #: Have Proxmox VE read afresh, and order the step again on the node that has the guest then.
+    FOLLOW = auto()
+    #: Order the step again when the lock is gone; the other targets go first.
+    AWAIT_LOCK = auto()
+    #: Order the step again after a pause, for as long as the rollout lets a target wait.
+    RETRY = auto()
+    #: Order a health check on the node that has the guest; its end decides.
+    CHECK = auto()
+    #: Go back to the snapshot. Without one, or if the terms forbid it, the target has failed.
+    ROLL_BACK = auto()
+    #: End the target as skipped, which is no failure.
+    SKIP = auto()
+    #: End the target as missed. The report names it, but it does not count against the error budget.
+    MISS = auto()
+    #: End the target as failed, which counts against the error budget of its ring.
+    FAIL = auto()
+
+
+class Row(NamedTuple):
+    """What an end has done to the target, and what follows."""
+
+    change: Change
+    next: Next
+
+
+TABLE: dict[StepEnd, Row] = {
+    StepEnd.DONE: Row(Change.SOUND, Next.GO_ON),
+    # These say nothing against the updates, so none may halt a rollout.
+    StepEnd.CANCELLED: Row(Change.NOTHING, Next.SKIP),
+    StepEnd.OUT_OF_TIME: Row(Change.NOTHING, Next.REPEAT),
+    StepEnd.NOT_FETCHED: Row(Change.NOTHING, Next.MISS),
+    StepEnd.MOVED: Row(Change.NOTHING, Next.FOLLOW),
+    StepEnd.NOT_RUNNING: Row(Change.NOTHING, Next.FOLLOW),
+    StepEnd.LOCKED: Row(Change.NOTHING, Next.AWAIT_LOCK),
+    StepEnd.NO_NETWORK: Row(Change.NOTHING, Next.RETRY),
+    StepEnd.NODE_NOT_READY: Row(Change.NOTHING, Next.RETRY),
+    StepEnd.NO_WAY_BACK: Row(Change.NOTHING, Next.MISS),
+    # Only firm evidence rolls back, since a rollback discards what the guest has written since its snapshot.
+    StepEnd.UNHEALTHY: Row(Change.BROKEN, Next.ROLL_BACK),
+    StepEnd.DID_NOT_START: Row(Change.BROKEN, Next.ROLL_BACK),
+    StepEnd.DID_NOT_BOOT: Row(Change.BROKEN, Next.ROLL_BACK),
+    # A repair in place discards nothing, so the job tries that first. All three hold the package back.
+    StepEnd.INSTALLATION_REPAIRED: Row(Change.SOUND, Next.FAIL),
+    StepEnd.INSTALLATION_STOPPED: Row(Change.HALF_INSTALLED, Next.ROLL_BACK),
+    StepEnd.INSTALLATION_STOPPED_LATE: Row(Change.HALF_INSTALLED, Next.FAIL),
+    # Doubt never rolls back. The snapshot is kept, and the report asks for a person.
+    StepEnd.OUT_OF_SIGHT: Row(Change.IN_DOUBT, Next.CHECK),
+    StepEnd.AGENT_SILENT: Row(Change.IN_DOUBT, Next.FAIL),
+    StepEnd.FAILED: Row(Change.IN_DOUBT, Next.FAIL),
+    # The guest works again, but its updates have failed.
+    StepEnd.ROLLED_BACK: Row(Change.UNDONE, Next.FAIL),
+    StepEnd.ROLLED_BACK_UNCHECKED: Row(Change.UNDONE, Next.CHECK),
+    StepEnd.ROLLBACK_FAILED: Row(Change.BROKEN, Next.FAIL),
+}
+
+
+def named(value: str) -> StepEnd | None:
+    """Return the end that an agent has named; None if it has named none, or one of a later release."""
+    try:
+        return StepEnd(value)
+    except ValueError:
+        return None
+
+
+def follows(end: StepEnd) -> Next:
+    """Return what follows an end."""
+    return TABLE[end].next
+
+
+def changed_nothing(end: StepEnd) -> bool:
+    """Return whether a step has left its target as it found it, so that it needs neither a check nor its snapshot."""
+    return TABLE[end].change is Change.NOTHING
