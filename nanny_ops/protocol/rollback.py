@@ -22,7 +22,7 @@ class RollbackRequest:
     #: The name of the snapshot.
     snapshot: SnapshotName
     timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
-    #: Whether the guest is started afterwards even if it is stopped now, as after a reboot from which it did not return.
+    #: Whether to start the guest afterwards even if it is stopped now, as after a reboot that it did not survive.
     start: bool = False
     #: When it expires if its agent has not started it; by default after 15 minutes.
     expires_at: Annotated[str, MaxLen(64)] = ""
