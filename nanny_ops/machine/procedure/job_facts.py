@@ -114,6 +114,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: The SHA-256 of the order with which the job began, and the time of that in UTC.
     seal: str = ""
     began: str = ""
+    #: The value of a ``StepEnd``, noted by whichever step knows how the job ends; a later one replaces it.
+    end: str = ""
 
     # The guest's state
     #: Its state before the job, and its node; empty for a host, and without Proxmox VE's API.

@@ -63,6 +63,8 @@ class Workflow:
             self._before()
             run_result = self._script()
         except StepFailed as error:
+            if error.end is not None:
+                self.context.remember(end=error.end)
             run_result = RunResult(error.problem.outcome, self._reason_of(error))
         return self._after(run_result)
 
@@ -94,6 +96,7 @@ class Workflow:
         notes = self._notes(run_result).report()
         return replace(
             notes,
+            end=facts.end,
             steps=context.journal.steps,
             probes=context.probes[:256],
             boot_services=facts.boot_services[:MAX_PATHS],
