@@ -6,7 +6,8 @@ killed then.
 
 A container is shut down before each migration. One that fails is started again, unless the manager wants it elsewhere
 by itself: then it tries again at once, and for ever. A guest that does not start is tried again, then on the next node,
-and then left in ``error``. Nodes are not fenced.
+and then left in ``error``. With ``ha-rebalance-on-start``, a stopped guest first moves to the node with the fewest
+guests, in the state ``request_start_balance``. Nodes are not fenced.
 """
 
 import threading
@@ -31,7 +32,7 @@ MIN_ROUND = 0.02
 PAUSE = 0.5
 #: Seconds that a guest gets to shut down unless the stop names others.
 SHUTDOWN = 60
-MOVING = ("migrate", "relocate")
+MOVING = ("migrate", "relocate", "request_start_balance")
 
 
 @dataclass
@@ -94,6 +95,8 @@ class Manager:
             if not self._runs(guest):
                 self._task(guest, "start", partial(power.start_checked, self.api, guest))
             self._judge_start(resource, guest)
+        elif resource.state == "request_start_balance" and self._runs(guest):
+            self._change(resource, "started")  # a guest that runs already is left where it is
         elif resource.state in MOVING and resource.target:
             if guest.kind == "lxc" and self._runs(guest):
                 self._task(guest, "shutdown", partial(self._stop, guest, None))
@@ -134,8 +137,19 @@ class Manager:
             self._change(resource, "stopped" if state == "stopped" else "request_stop")
         elif state == "started":
             self._place(resource, guest)
+        elif state == "request_start":
+            self._choose_start(resource, guest)
         else:
-            self._change(resource, "started" if state == "request_start" else "request_start")
+            self._change(resource, "request_start")
+
+    def _choose_start(self, resource: HaResource, guest: Guest) -> None:
+        cluster, node = self.api.cluster, guest.node
+        if cluster.crs.get("ha-rebalance-on-start") == "1":
+            node = ha_placement.least_loaded(cluster, resource) or guest.node
+        if node == guest.node:
+            self._change(resource, "started")
+        else:
+            self._change(resource, "request_start_balance", target=node)
 
     def _may_move(self, resource: HaResource, guest: Guest, target: str) -> bool:
         """Return whether a request is carried out; that a rule excludes its target does not prevent it."""

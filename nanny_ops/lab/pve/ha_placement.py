@@ -26,6 +26,14 @@ def select(cluster: Cluster, resource: HaResource, *, try_next: bool = False) ->
     return min(best, key=lambda node: (load[node], node), default="")
 
 
+def least_loaded(cluster: Cluster, resource: HaResource) -> str:
+    """Return the node for a start with ``ha-rebalance-on-start``; the resource's own node has no advantage."""
+    load = _load(cluster)
+    nodes = set(_preferred(_allowed(cluster, resource))) - _apart(cluster, resource)
+    with_partners = nodes.intersection(_together(cluster, resource))
+    return min(with_partners or nodes, key=lambda node: (load[node], node), default="")
+
+
 def rebalance(cluster: Cluster) -> tuple[HaResource, str] | None:
     """Return a move that evens out the nodes; the real scheduler weighs CPU and memory, this one counts guests."""
     load = _load(cluster)

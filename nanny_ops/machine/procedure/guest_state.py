@@ -33,6 +33,8 @@ def start(context: JobContext) -> str:
     # Recorded before the start: after a crash, the next supervisor has to stop the guest and restore its HA state.
     context.journal.note(started_guest=True, ha_wanted=_ha_state(context, guest) if managed else "")
     power.start(api, guest, pace=context.pace)
+    if managed:
+        context.pve.find()  # ends the job as moved if HA has started it on another node, where restore() stops it
     await_ready(context)
     return "The guest was stopped and has been started for this job."
 
@@ -51,7 +53,7 @@ def await_ready(context: JobContext, *, check_cancelled: bool = True) -> None:
 
 
 def restore(context: JobContext) -> str:
-    """Stop a guest that this job started, whatever the job's outcome. Raises StepFailed, Skip."""
+    """Stop a guest that this job started, whatever the job's outcome and on whichever node. Raises StepFailed, Skip."""
     if context.pve is None or not context.journal.facts.started_guest:
         raise Skip("The guest was not started by this job.")
     if context.job.vmid in {
@@ -90,7 +92,7 @@ def _shutdown_time(context: JobContext) -> int:
 
 
 def _stop(context: JobContext, pve: PveGuest) -> None:
-    guest = pve.find()
+    guest = pve.anywhere()
     if power.current(pve.api, guest).get("status") == "stopped":
         return
     power.shutdown(pve.api, guest, timeout=_shutdown_time(context), pace=context.pace)
@@ -111,7 +113,7 @@ def _restore_ha_state(context: JobContext, pve: PveGuest) -> None:
     wanted = context.journal.facts.ha_wanted
     if not wanted:
         return
-    guest = pve.find()
+    guest = Guest(pve.node, context.job.guest, pve.vmid)
     try:
         ha.restore_state(pve.api, guest, wanted, pace=context.pace)
     except ProxmoxError as error:

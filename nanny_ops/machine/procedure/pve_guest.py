@@ -33,13 +33,7 @@ class PveGuest:
 
     def row(self) -> dict[str, Any]:
         """Return the guest's row in the cluster's resources. Raises ProxmoxError; StepFailed if it is gone or moved."""
-        rows: list[dict[str, Any]] = self.api.get("cluster/resources", type="vm")
-        found = next((row for row in rows if int(row.get("vmid", 0)) == self.vmid), None)
-        if found is None:
-            raise StepFailed(
-                Outcome.TARGET_UNKNOWN,
-                f"Guest {self.vmid} does not exist, or the API token may not see it (VM.Audit on /vms/{self.vmid}).",
-            )
+        found = self._listed()
         if str(found["node"]) != self.node:
             raise StepFailed(
                 Outcome.TARGET_LOST,
@@ -50,15 +44,18 @@ class PveGuest:
 
     def find(self) -> Guest:
         """Return the guest, which is on this node. Raises as :meth:`row`."""
-        row = self.row()
-        return Guest(self.node, "qemu" if row.get("type") == "qemu" else "lxc", self.vmid)
+        return self._guest_of(self.row())
+
+    def anywhere(self) -> Guest:
+        """Return the guest on whichever node has it. Raises ProxmoxError; StepFailed if it is gone."""
+        return self._guest_of(self._listed())
 
     def status(self) -> dict[str, Any]:
         """Return the current status of the guest. Raises as :meth:`row`."""
         return power.current(self.api, self.find())
 
     def left_in(self) -> LeftIn:
-        """Return the current state of the guest, ``unknown`` if it cannot be read."""
+        """Return the guest's state: ``gone`` if it has left this node, ``unknown`` if it cannot be read."""
         try:
             status = self.status().get("status")
         except StepFailed:
@@ -66,3 +63,16 @@ class PveGuest:
         except ProxmoxError:
             return "unknown"
         return "running" if status == "running" else "stopped" if status == "stopped" else "unknown"
+
+    def _listed(self) -> dict[str, Any]:
+        rows: list[dict[str, Any]] = self.api.get("cluster/resources", type="vm")
+        found = next((row for row in rows if int(row.get("vmid", 0)) == self.vmid), None)
+        if found is None:
+            raise StepFailed(
+                Outcome.TARGET_UNKNOWN,
+                f"Guest {self.vmid} does not exist, or the API token may not see it (VM.Audit on /vms/{self.vmid}).",
+            )
+        return found
+
+    def _guest_of(self, row: dict[str, Any]) -> Guest:
+        return Guest(str(row["node"]), "qemu" if row.get("type") == "qemu" else "lxc", self.vmid)

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from nanny_ops.errors import GuestLocked, ProxmoxForbidden, TaskUnfinished
-from nanny_ops.machine.proxmox.guest_location import Guest
+from nanny_ops.machine.proxmox.guest_location import Guest, status_anywhere
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 
@@ -55,7 +55,7 @@ def restore_state(api: Api, guest: Guest, before: str, *, pace: Pace = PACE, loc
     The required privilege (Sys.Console) also allows a shell on each node, so the tokens of jobs do not have it. In that
     case ``local_api`` is used, the API of this node as root.
     """
-    if requested_state(api, guest) == before and state(_status(api, guest)) != FAILED:
+    if requested_state(api, guest) == before and state(status_anywhere(api, guest)) != FAILED:
         return
     try:
         _request_state(api, guest, before, pace)
@@ -66,17 +66,12 @@ def restore_state(api: Api, guest: Guest, before: str, *, pace: Pace = PACE, loc
 def _request_state(api: Api, guest: Guest, requested: str, pace: Pace) -> None:
     """Request a state; the state ``error`` is cleared first, which only ``disabled`` does."""
     path = f"cluster/ha/resources/{guest.sid}"
-    if state(_status(api, guest)) == FAILED:
+    if state(status_anywhere(api, guest)) == FAILED:
         api.put(path, state="disabled")
         until = pace.tick() + ROUNDS
-        while state(_status(api, guest)) == FAILED:
+        while state(status_anywhere(api, guest)) == FAILED:
             if pace.tick() >= until:
                 raise TaskUnfinished(f"The HA manager has not cleared the error of {guest} after {ROUNDS:.0f} s.")
             pace.sleep(PAUSE)
     if requested_state(api, guest) != requested:
         api.put(path, state=requested)
-
-
-def _status(api: Api, guest: Guest) -> dict[str, Any]:
-    status: dict[str, Any] = api.get(f"{guest.path}/status/current")
-    return status

@@ -17,12 +17,15 @@ from nanny_ops.errors import (
     GuestStopped,
     NoQuorum,
     ProxmoxError,
+    ProxmoxGone,
     ProxmoxUnreachable,
     TaskFailed,
     TaskUnfinished,
 )
 from nanny_ops.machine.proxmox import ha, quorum
 from nanny_ops.machine.proxmox.guest_location import Guest as Guest
+from nanny_ops.machine.proxmox.guest_location import locate as locate
+from nanny_ops.machine.proxmox.guest_location import status_anywhere
 from nanny_ops.machine.proxmox.task import PACE, READ_ONLY_TASKS, Api, Pace, TaskEnd, Upid, abort, follow
 
 log = logging.getLogger(__name__)
@@ -47,6 +50,7 @@ def current(api: Api, guest: Guest) -> dict[str, Any]:
 def start(api: Api, guest: Guest, *, seconds: float = START, pace: Pace = PACE) -> TaskEnd | None:
     """Start a guest and check that it is running; return None if it was running already.
 
+    The HA manager may start it on another node, to balance the load or after a failed start; :func:`locate` says where.
     Raises NoQuorum, GuestLocked, TaskFailed, TaskUnfinished and what the client raises.
     """
     try:
@@ -213,15 +217,15 @@ def _confirm_state(api: Api, guest: Guest, wanted: str, end: TaskEnd, seconds: f
 
 
 def _await(api: Api, guest: Guest, wanted: str, seconds: float, pace: Pace) -> dict[str, Any]:
-    """Wait until a guest is ``running`` or ``stopped`` and return its status; an unreachable API is tried again.
+    """Wait until a guest is ``running`` or ``stopped`` on any node, and return its status.
 
-    Raises TaskFailed and what the client raises.
+    An unreachable API is tried again. Raises TaskFailed and what the client raises.
     """
     until = pace.tick() + seconds
     while True:
         try:
-            now = current(api, guest)
-        except ProxmoxUnreachable:
+            now = status_anywhere(api, guest)
+        except (ProxmoxUnreachable, ProxmoxGone):  # it may have moved on between two requests
             if pace.tick() >= until:
                 raise
             now = {}
@@ -236,6 +240,6 @@ def _await(api: Api, guest: Guest, wanted: str, seconds: float, pace: Pace) -> d
 
 def _stopped(api: Api, guest: Guest) -> bool:
     try:
-        return current(api, guest).get("status") == "stopped"
+        return status_anywhere(api, guest).get("status") == "stopped"
     except ProxmoxError:
         return False  # its state is unknown; the first error is more useful
