@@ -54,6 +54,7 @@ class GuestNode:
             f"{base}/feature": lambda: {"hasFeature": int(self.can_snapshot)},
             f"{base}/snapshot": lambda: [{"name": "current"}, *({"name": k, **v} for k, v in self.snapshots.items())],
             f"nodes/{NODE}/tasks": lambda: [{"id": self.vmid, "type": upid.split(":")[5]} for upid in self._active()],
+            "storage": lambda: [{"storage": "fast", "type": "btrfs"}],
             f"nodes/{NODE}/storage": lambda: [{"storage": "store"}],
             f"nodes/{NODE}/storage/store/content": lambda: list(self.backups),
             f"nodes/{NODE}/storage/fast/status": lambda: {"avail": self.avail},

@@ -1,9 +1,10 @@
 """Convert API responses about a node to report fields: software, disks, certificates, services, updates."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from nanny_ops.machine.proxmox.guest import to_int
+from nanny_ops.protocol.pve.thin_pool import ThinPool, pool_name
 
 Entry = Mapping[str, Any]
 Body = dict[str, Any]
@@ -156,3 +157,23 @@ def _percent(value: Any) -> float | None:
         return max(0.0, float(value))
     except (TypeError, ValueError):
         return None
+
+
+def thin_pools(storages: Iterable[Entry], entries: Sequence[Entry]) -> list[ThinPool]:
+    """Return the pool of each row of ``/storage`` that is among the ``entries`` of a node's ``disks/lvmthin``."""
+    listed = {f"{entry.get('vg')}/{entry.get('lv')}": entry for entry in entries}
+    pools = []
+    for storage in storages:
+        entry = listed.get(pool_name(storage))
+        if entry and to_int(entry.get("lv_size")) and to_int(entry.get("metadata_size")):
+            pools.append(
+                ThinPool(
+                    storage=str(storage["storage"]),
+                    name=pool_name(storage),
+                    size=to_int(entry["lv_size"]),
+                    used=to_int(entry.get("used")),
+                    metadata_size=to_int(entry["metadata_size"]),
+                    metadata_used=to_int(entry.get("metadata_used")),
+                )
+            )
+    return pools
