@@ -1,10 +1,11 @@
-"""Endpoints for the disks of a node. Only a plain virtual disk has been recorded; the rest follows the schema."""
+"""Endpoints for the disks of a node. A plain virtual disk and a thin pool are recorded; the rest follows the schema."""
 
 from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Route, Row
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.shape.storage import thin_pool_row
 from nanny_ops.lab.pve.state.node import Disk, ZfsPool
 
 
@@ -89,6 +90,16 @@ def zfs_pool(api: Api, call: Call) -> Any:
     }
 
 
+def thin_pools(api: Api, call: Call) -> Any:
+    """Return the pools of a node's LVM-thin storages, except those that are offline."""
+    node = api.cluster.nodes[call.node]
+    return [
+        thin_pool_row(storage, node)
+        for storage in api.cluster.storages.values()
+        if storage.kind == "lvmthin" and storage.on(node.name) and node.name not in storage.offline
+    ]
+
+
 def nothing(_api: Api, _call: Call) -> Any:
     """Return an empty list."""
     return []
@@ -106,6 +117,6 @@ ROUTES = (
     Route("GET", f"{_DISKS}/zfs", zfs),
     Route("GET", f"{_DISKS}/zfs/{{name}}", zfs_pool),
     Route("GET", f"{_DISKS}/directory", nothing),
-    Route("GET", f"{_DISKS}/lvmthin", nothing),
+    Route("GET", f"{_DISKS}/lvmthin", thin_pools),
     Route("GET", f"{_DISKS}/lvm", volume_groups),
 )

@@ -103,7 +103,7 @@ def _disks(api: Api, call: Call, storage: Storage) -> Iterator[Row]:
         if not (storage.shared or guest.node == call.node) or not _may_use(call, storage, guest.vmid, "VM.Config.Disk"):
             continue
         for volume in guest.volumes:
-            if volume.storage == storage.name:
+            if volume.storage == storage.name and volume.volid not in storage.lost:
                 yield {
                     "volid": volume.volid,
                     "content": _CONTENT[guest.kind],

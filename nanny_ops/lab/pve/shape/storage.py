@@ -21,20 +21,22 @@ def storage_resource(storage: Storage, node: Node) -> Row:
     """Return the line of a node's storage in /cluster/resources; a node that is offline keeps the last figures."""
     total, used = usage(storage, node)
     row: Row = {"id": f"storage/{node.name}/{storage.name}", "type": "storage", "storage": storage.name}
-    row |= {"node": node.name, "status": "available", "shared": int(storage.shared), "plugintype": storage.kind}
+    status = "unknown" if node.name in storage.offline else "available"
+    row |= {"node": node.name, "status": status, "shared": int(storage.shared), "plugintype": storage.kind}
     return row | {"content": ",".join(storage.content), "disk": used, "maxdisk": total}
 
 
 def storage_status(storage: Storage, node: Node) -> Row:
-    """Return a storage's status on a node; one that is not for this node or disabled has no figures."""
-    active = storage.enabled and storage.on(node.name)
+    """Return a storage's status on a node; one that is not for this node, disabled or offline has no figures."""
+    enabled = storage.enabled and storage.on(node.name)
+    active = enabled and node.name not in storage.offline
     total, used = usage(storage, node) if active else (0, 0)
     return {
         "type": storage.kind,
         "content": ",".join(storage.content),
         "shared": int(storage.shared),
         "active": int(active),
-        "enabled": int(active),
+        "enabled": int(enabled),
         "total": total,
         "used": used,
         "avail": total - used,
@@ -54,7 +56,25 @@ def storage_conf(storage: Storage, digest: str) -> Row:
     row |= {"nodes": ",".join(storage.nodes)} if storage.nodes else {}
     row |= {"shared": 1} if storage.shared else {}
     row |= {} if storage.enabled else {"disable": 1}
+    row |= {"vgname": storage.volume_group, "thinpool": storage.thin_pool} if storage.kind == "lvmthin" else {}
     return row | storage.options
+
+
+def thin_pool_row(storage: Storage, node: Node) -> Row:
+    """Return the pool of an LVM-thin storage as ``disks/lvmthin`` lists it."""
+    size, used = usage(storage, node)
+    metadata_size, metadata_used = storage.metadata_on(node.name)
+    return {
+        "vg": storage.volume_group,
+        "lv": storage.thin_pool,
+        "lv_type": "t",
+        "lv_state": "a",
+        "lv_size": size,
+        "used": used,
+        "metadata_size": metadata_size,
+        "metadata_used": metadata_used,
+        "ctime": "1798592855",
+    }
 
 
 def digest(storages: Iterable[Storage]) -> str:
