@@ -64,6 +64,8 @@ RESTART_ALSO = "restart-also"
 VERSIONS = "versions"
 #: Judges the probe ``services`` over time, and again in a later dry run against the state before the patch.
 WATCH = "watch"
+#: Sends the state before a patch with its result, and compares a guest with the one that another node has sent.
+CARRIED_BASELINE = "carried-baseline"
 #: Upgrades a Debian guest to the next release.
 RELEASE_UPGRADE = "release-upgrade"
 #: Lets an upgrade that has failed wait for a repair.
@@ -101,6 +103,7 @@ FEATURES: dict[str, str] = {
     RESTART_ALSO: "nothing; a service that a patch broke is restarted when its suspects are tried",
     VERSIONS: "tested versions and a minimum age in a rollout, which other agents ignore",
     WATCH: "the comparison after a reboot, and the rollback that may follow it",
+    CARRIED_BASELINE: "that comparison for a guest that is on another node by then",
     RELEASE_UPGRADE: "release upgrades",
     REPAIR_WAIT: "wait_for_repair_seconds of a release upgrade",
     IMAGES: "update_images, which other agents ignore",
@@ -135,4 +138,5 @@ ANNOUNCED: tuple[str, ...] = (
     STRICT_POLICY,
     REPAIR_WAIT,
     CLONE_ONLY,
+    CARRIED_BASELINE,
 )

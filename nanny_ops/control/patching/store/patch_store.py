@@ -13,6 +13,8 @@ from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch import PackageChange
 
 FIELDS = ("name", "version", "old_version", "action", "security", "repository", "size")
+#: The key of the packed baseline in the stored body of a report. It is no part of the report, and nothing shows it.
+BASELINE = "baseline"
 
 
 def add_changes(tx: Tx, order: StoredOrder, changes: Iterable[PackageChange]) -> None:
@@ -33,8 +35,10 @@ def changes_of(tx: Tx, order_id: str) -> list[PackageChange]:
     return [PackageChange(**row._mapping) for row in rows]
 
 
-def add_report(tx: Tx, order: StoredOrder, body: dict[str, Any]) -> None:
-    """Write what a result reports beside its packages."""
+def add_report(tx: Tx, order: StoredOrder, body: dict[str, Any], baseline: str = "") -> None:
+    """Write what a result reports beside its packages, and the baseline that it carries."""
+    if baseline:
+        body = body | {BASELINE: baseline}
     row = {"operation_id": order.id, "team_id": order.team_id, "body": body}
     tx.connection.execute(insert(patch_reports), row)
 
@@ -43,7 +47,15 @@ def report_of(tx: Tx, order_id: str) -> dict[str, Any] | None:
     """Return what an order's result reports beside its packages."""
     chosen = patch_reports.c.operation_id == order_id
     found: dict[str, Any] | None = tx.connection.execute(select(patch_reports.c.body).where(chosen)).scalar()
+    if found is not None:
+        found.pop(BASELINE, None)
     return found
+
+
+def baseline_of(tx: Tx, order_id: str) -> str:
+    """Return the packed baseline of a patch; empty if none is stored."""
+    query = select(patch_reports.c.body[BASELINE].as_string()).where(patch_reports.c.operation_id == order_id)
+    return tx.connection.execute(query).scalar() or ""
 
 
 def has_patched_guest(tx: Tx, teams: Collection[str]) -> bool:
