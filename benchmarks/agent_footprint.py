@@ -28,6 +28,8 @@ from benchmarks._process import Memory, cpu_seconds, memory
 
 GUESTS = 20
 MIB = 2**20
+#: The daemon's budget of memory, in MiB.
+DAEMON = 50
 #: A thousandth of a core, in seconds per minute.
 CPU = 0.06
 #: Seconds between two samples of the agent's memory.
@@ -118,7 +120,7 @@ def on_machine(warm_up: int, seconds: int) -> list[Figure]:
             both = daemon.pss() + Unit(machine, "nanny-agent-helper").pss()
             reader = details_pss(machine) if pve else 0
     return [
-        Figure("daemon PSS, median", statistics.median(samples) / MIB, "MiB", 45),
+        Figure("daemon PSS, median", statistics.median(samples) / MIB, "MiB", DAEMON),
         Figure("daemon and helper PSS", both / MIB, "MiB", 60),
         Figure("reading of details, PSS beside them", reader / MIB, "MiB"),
         Figure("daemon CPU", cpu, "s per minute", CPU),
@@ -146,7 +148,7 @@ def main() -> int:
             time.sleep(wanted.warm_up)
             samples, cpu = measure(pid, wanted.seconds)
     figures = [
-        Figure("agent PSS, median", statistics.median(look.pss for look in samples) / MIB, "MiB", 45),
+        Figure("agent PSS, median", statistics.median(look.pss for look in samples) / MIB, "MiB", DAEMON),
         Figure("agent PSS, most", max(look.pss for look in samples) / MIB, "MiB"),
         Figure("agent RSS, most", max(look.rss for look in samples) / MIB, "MiB"),
         Figure("agent private memory, most", max(look.private for look in samples) / MIB, "MiB"),

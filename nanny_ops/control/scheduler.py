@@ -33,6 +33,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.control.support.pulse import Pulse
 from nanny_ops.errors import NannyError
+from nanny_ops.protocol.logic.timers import Every, restart_if_set_back
 from nanny_ops.protocol.text.clock import now
 
 log = structlog.get_logger()
@@ -47,8 +48,8 @@ RETENTION_PAUSE = 0.1
 ROLLUP_BATCH = 500
 #: Seconds after which a partial result upload that no longer grows counts as abandoned.
 ABANDONED = 3600
-#: Seconds between two looks at the system clock, and the smallest step back that makes the timers start anew.
-CLOCK_INTERVAL, CLOCK_STEP = 5, 2
+#: Seconds between two looks at the system clock.
+CLOCK_INTERVAL = 5
 
 
 @dataclass(frozen=True)
@@ -70,15 +71,15 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler = AsyncIOScheduler(job_defaults={"coalesce": True, "max_instances": 1, "misfire_grace_time": None})
     logging.getLogger("apscheduler.executors.default").addFilter(_is_not_cancellation)
     first = now() + timedelta(seconds=1)
-    scheduler.add_job(_guarded(lambda: _expire(ticker)), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
-    scheduler.add_job(_guarded(lambda: _retain(ticker)), "interval", seconds=RETENTION_INTERVAL, next_run_time=first)
+    scheduler.add_job(_guarded(lambda: _expire(ticker)), Every(EXPIRY_INTERVAL), next_run_time=first)
+    scheduler.add_job(_guarded(lambda: _retain(ticker)), Every(RETENTION_INTERVAL), next_run_time=first)
     sweeps += (partial(_investigate_patches, ticker), partial(_schedule_scans, ticker, of_new=True))
     sweeps += (partial(_advance_schedules, ticker),)
     sweeps += (Refresher(ticker.database, ticker.settings, ticker.clock).tick,)
     if not ticker.database.sqlite:  # another control plane may have changed them
         sweeps += (partial(runtime_setting.refresh, ticker.database, ticker.settings),)
     for sweep in sweeps:
-        scheduler.add_job(_guarded(sweep), "interval", seconds=EXPIRY_INTERVAL, next_run_time=first)
+        scheduler.add_job(_guarded(sweep), Every(EXPIRY_INTERVAL), next_run_time=first)
     for tick in (
         _mark_unreported,
         _drop_lapsed_approvals,
@@ -91,27 +92,22 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         _send_cve_reports,
     ):
         job = _guarded(partial(tick, ticker))
-        scheduler.add_job(job, "interval", seconds=FLEET_INTERVAL, next_run_time=first)
-    scheduler.add_job(_guarded(partial(_watch_nodes, ticker)), "interval", seconds=node_watch.INTERVAL)
+        scheduler.add_job(job, Every(FLEET_INTERVAL), next_run_time=first)
+    scheduler.add_job(_guarded(partial(_watch_nodes, ticker)), Every(node_watch.INTERVAL))
     watch = FleetWatch(ticker.database, ticker.settings, ticker.clock)
-    scheduler.add_job(_guarded(watch.tick), "interval", seconds=FLEET_INTERVAL)
+    scheduler.add_job(_guarded(watch.tick), Every(FLEET_INTERVAL))
     address = AddressWatch(ticker.database, ticker.settings, ticker.clock)
-    scheduler.add_job(_guarded(address.tick), "interval", seconds=FLEET_INTERVAL, next_run_time=first)
+    scheduler.add_job(_guarded(address.tick), Every(FLEET_INTERVAL), next_run_time=first)
     return scheduler
 
 
 async def follow_clock(scheduler: AsyncIOScheduler) -> float:
     """Run the tasks now if the system clock was set back, and return the seconds until the next look.
 
-    APScheduler keeps a time of day for each task, so after a step back of two hours it would rest for two hours. Call
-    this from a loop that sleeps by the monotonic clock.
+    Call this from a loop that sleeps by the monotonic clock.
     """
-    moment, step = now(), timedelta(seconds=CLOCK_STEP)
-    waiting = [job for job in scheduler.get_jobs() if job.next_run_time - moment > job.trigger.interval + step]
-    if waiting:
-        log.warning("clock set back, timers restarted", timers=len(waiting))
-    for job in waiting:
-        job.modify(next_run_time=moment)
+    if restarted := restart_if_set_back(scheduler, now()):
+        log.warning("clock set back, timers restarted", timers=restarted)
     return CLOCK_INTERVAL
 
 

@@ -38,7 +38,20 @@ def test_the_helper_loads_nothing_that_talks_to_a_network_or_reads_metrics() -> 
 
 @pytest.mark.parametrize("module", ["nanny_ops.cli.node.main", "nanny_ops.helper.app"])
 def test_what_only_an_update_or_a_typing_error_needs_is_not_loaded(module: str) -> None:
-    assert _loaded(module) & {"apscheduler", "difflib", "multiprocessing", "tarfile"} == set()
+    assert _loaded(module) & {"difflib", "tarfile"} == set()
+
+
+def test_the_helper_loads_no_scheduler() -> None:
+    assert _loaded("nanny_ops.helper.app") & {"apscheduler", "multiprocessing"} == set()
+
+
+def test_the_lock_of_the_agent_has_the_scheduler_that_the_daemon_loads() -> None:
+    """An agent that updates itself installs this lock, and nothing else."""
+    lock = (ROOT / "requirements" / "agent.txt").read_text()
+    loaded = _loaded("nanny_ops.agent.app")
+    for library in ("apscheduler", "tzlocal"):
+        assert library in loaded
+        assert f"\n{library}==" in lock
 
 
 def test_import_check_detects_a_heavy_module() -> None:
