@@ -17,8 +17,9 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import suspect_versions
-from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Ranking, Search
+from nanny_ops.control.patching.failure import suspect_ranking
+from nanny_ops.control.patching.failure.suspect_ranking import Ranking
+from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Search
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.store import failure_history_store, package_store, patch_store
@@ -147,7 +148,7 @@ def rank(tx: Tx, patch: StoredOrder, changes: Sequence[PackageChange], looks: Se
     if image.was_own_fault(reports[-1]):
         changes = []
     versions = [(change.name, change.version) for change in changes]
-    return suspect_versions.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))
+    return suspect_ranking.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))
 
 
 def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[str] = ()) -> None:

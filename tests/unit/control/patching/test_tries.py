@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.control.patching.failure.suspect_versions import MAX_TRIES, Ranking, Search, Tries
+from nanny_ops.control.patching.failure.suspect_ranking import Ranking
+from nanny_ops.control.patching.failure.suspect_versions import MAX_TRIES, Search, Tries
 from nanny_ops.control.patching.store.offered_store import Version
 
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from nanny_ops.control.patching.failure import boot_suspects, suspect_versions
+from nanny_ops.control.patching.failure import boot_suspects, suspect_ranking
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Suspect
 
@@ -67,4 +67,4 @@ def test_a_removed_kernel_is_no_suspect() -> None:
 def test_the_suspects_are_the_likeliest_versions_of_a_search() -> None:
     changes = changed("nginx base-files")
     named = boot_suspects.rank(changes, [], is_vm=False)
-    assert suspect_versions.rank(changes, named, ()).likeliest == [("base-files", "2")]
+    assert suspect_ranking.rank(changes, named, ()).likeliest == [("base-files", "2")]
