@@ -4,21 +4,21 @@
 # $work/unpacked lists the installed size of packages (name, KiB); if it is missing, it is estimated from the download.
 
 # Print for a plan: KiB to download, additional KiB after unpacking, new files, initramfs images to write (two with a new
-# kernel, one if only their content changes), and whether it has a kernel and a boot loader. Upgraded packages need no
-# additional space, except the largest one, which exists twice for a moment.
+# kernel, one if only their content changes), whether it has a kernel and a boot loader, and all KiB that it
+# unpacks. Upgraded packages need no additional space, except the largest one, which exists twice for a moment.
 room_needed() { # plan
     if [ -f "$work/unpacked" ]; then set -- "$work/unpacked" "$1"; else set -- /dev/null "$1"; fi
     awk -F '\t' 'FILENAME == ARGV[1] { unpacked[$1] = $2; next }
         $3 == "" { next }
         { size = $6 ~ /^[0-9]+$/ ? $6 / 1024 : 0; fetched += size; name = $1 }
         # Firmware of 600 MB is compressed there as well.
-        { size = (name in unpacked) ? unpacked[name] : size * (name ~ /firmware/ ? 2 : 4) }
+        { size = (name in unpacked) ? unpacked[name] : size * (name ~ /firmware/ ? 2 : 4); written += size }
         $2 == "" { added += size; files += name ~ /headers|kernel.*-devel/ ? 30000 : 200 }
         $2 != "" && size > largest { largest = size }
         name ~ /^(linux-image-[0-9]|proxmox-kernel-[0-9]|pve-kernel-[0-9]|kernel$|kernel-(core|default|uek|lt|ml)$|linux(-(lts|zen|hardened|virt|rt|edge))?$)/ { kernel = 1 }
         name ~ /^(initramfs-tools|dracut|mkinitcpio|mkinitfs|udev|systemd-udev|cryptsetup|lvm2|mdadm|zfs|plymouth|.*microcode|.*ucode)/ { disks = 1 }
         name ~ /^(shim|grub-efi|grub2-efi|systemd-boot)/ { loader = 1 }
-        END { printf "%d %d %d %d %d %d\n", fetched, added + largest, files, kernel ? 2 : disks, kernel, loader }' "$@"
+        END { printf "%d %d %d %d %d %d %d\n", fetched, added + largest, files, kernel ? 2 : disks, kernel, loader, written }' "$@"
 }
 
 room_on() { # folder, df option: free, size and mount point of its file system
@@ -47,9 +47,17 @@ boot_needed() { # initramfs images, kernels: KiB, assuming each is as large as t
         END { printf "%d\n", (images * image + disks * disk) / 1024 }'
 }
 
+# A thin pool or a snapshot keeps the blocks of replaced files, so all that is written counts, and 256 MiB for the other guests.
+storage_lacks_room() { # KiB that are written
+    case ${storage_free:-} in '' | *[!0-9]*) return 0 ;; esac
+    set -- $(($1 + 262144))
+    if [ "$storage_free" -lt "$1" ]; then echo "the guest's storage has $((storage_free / 1024)) MiB left, but $((($1 + 1023) / 1024)) MiB are required"; fi
+}
+
 lacking() { # plan: one clause for each shortage
-    # shellcheck disable=SC2046 # six numbers
+    # shellcheck disable=SC2046 # seven numbers
     set -- $(room_needed "$1")
+    storage_lacks_room "$(($1 + $7))"
     lacks_room /var/cache "$1" 'the downloads'
     if [ "$(room_on /var/cache -k | cut -d ' ' -f 3)" = "$(room_on /usr -k | cut -d ' ' -f 3)" ]; then
         lacks_room /usr "$(($1 + $2))" 'the downloads and new files'
@@ -72,6 +80,9 @@ lacking() { # plan: one clause for each shortage
 
 # Exit with 7 if there is not enough disk space for a plan; a dry run only reports it.
 check_room() { # plan
+    # The job leaves the free KiB of a tight storage there (machine/procedure/disk_space.py); they hold for one run.
+    storage_free=$(cat "$root/run/nanny-ops-storage-free" 2>/dev/null) || storage_free=''
+    if [ -n "$storage_free" ]; then rm -f "$root/run/nanny-ops-storage-free"; fi
     [ -s "$1" ] || return 0
     short=$(lacking "$1" | awk '{ printf "%s%s", (NR > 1 ? "; " : ""), $0 }')
     [ -n "$short" ] || return 0

@@ -1,7 +1,7 @@
 """Check that a target has the disk space that every upgrade needs: blocks, inodes, and writable file systems.
 
 The patch script checks the space for the planned packages (``patch_scripts/room.sh``). This check is cheap and runs
-before snapshots and hooks.
+before snapshots and hooks. It also tells the script of a storage that has less room than the guest's ``df`` shows.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,6 +11,7 @@ from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.target import Lxc
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 
 #: Directories for packages, and for kernels on machines that have their own.
@@ -21,10 +22,13 @@ MIN_MIB, MIN_INODES = 200, 1000
 MIN_BOOT_MIB, MIN_BOOT_INODES = {"/boot": 16, "/boot/efi": 5}, 20
 #: Time limit of a query in seconds.
 SECONDS = 30
+#: The file in the guest from which ``room.sh`` takes the free KiB of the guest's storage.
+STORAGE_FREE = "/run/nanny-ops-storage-free"
 #: Reads everything in one call, since each call into a container takes almost a second: blocks, inodes, mounts, and
 #: whether a package manager's hook remounts read-only file systems, or a tool replaces the whole root. It also
 #: tells whether Docker runs, which spares other guests the call of an image update.
-QUERY = """df -Pk "$@"
+QUERY = f"""rm -f {STORAGE_FREE}
+df -Pk "$@"
 echo '== inodes'; df -Pi "$@"
 echo '== mounts'; cat /proc/self/mounts
 echo '== remount'; grep -rlsi remount /etc/apt /etc/pacman.d/hooks /etc/dnf /etc/yum
@@ -60,9 +64,12 @@ def check_space(context: JobContext) -> str:
     read_only = () if sections.get("remount", "").strip() else _read_only(free, sections.get("mounts", ""))
     for short in (*_too_small(free), *_too_few(inodes), *read_only):
         message = f"On {context.target_name} {short.place} {short.lacks}; nothing was changed."
-        raise StepFailed(Outcome.DISK_FULL, message, says_unchanged=True)
+        raise StepFailed(Outcome.DISK_FULL, message, says_unchanged=True, end=StepEnd.NO_WAY_BACK)
     rooms = {place: left for place, (_, left) in free.items() if place not in BOOT}
     place, least = min(rooms.items(), key=lambda room: room[1], default=("/", 0))
+    if storage_free := context.journal.facts.storage_free:
+        _run(context, ["sh", "-c", 'echo "$1" >"$2"', "sh", str(storage_free // 1024), STORAGE_FREE])
+        return f"{least // 1024} MiB are free on {place}, and {storage_free >> 20} MiB on its storage."
     return f"{least // 1024} MiB are free on {place}."
 
 
@@ -74,7 +81,7 @@ def _run(context: JobContext, argv: Sequence[str]) -> str:
         raise Skip(f"The free disk space cannot be read: {error.message}") from error
     if result.timed_out:
         message = f"In {context.target_name} no program responds; a backup may have frozen it."
-        raise StepFailed(Outcome.TARGET_STOPPED, message)
+        raise StepFailed(Outcome.TARGET_STOPPED, message, end=StepEnd.NOT_RUNNING)
     return result.stdout.decode("utf-8", "replace")
 
 

@@ -116,6 +116,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     began: str = ""
     #: The value of a ``StepEnd``, noted by whichever step knows how the job ends; a later one replaces it.
     end: str = ""
+    #: The free bytes of the storage to which the update writes; 0 if they are ample, or unknown.
+    storage_free: int = 0
 
     # The guest's state
     #: Its state before the job, and its node; empty for a host, and without Proxmox VE's API.

@@ -1,15 +1,18 @@
-"""Check a target before anything is changed: its node, state and locks, and the quorum of its cluster."""
+"""Check a target before anything is changed: its node, state, locks and storages, the quorum, and the way back."""
 
 from pathlib import Path
 from typing import Any, Literal
 
-from nanny_ops.errors import ProxmoxError, ProxmoxForbidden
+from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxGone, ProxmoxUnauthorized
+from nanny_ops.machine.procedure import storage_room
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
-from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.proxmox import power, quorum
+from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
+from nanny_ops.machine.proxmox import ha, power, quorum
 from nanny_ops.machine.proxmox.task import Api
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.pve.protection import HA_AT_REST, HA_STANDSTILL
 
 #: Seconds to wait for a busy guest.
 BUSY = 300.0
@@ -21,21 +24,63 @@ def check(context: JobContext) -> str:
         return _host(context)
     if context.pve is None:
         return _without_api(context)
-    row = context.pve.row()
-    if row.get("template"):
-        raise StepFailed(Outcome.TARGET_STOPPED, f"Guest {context.job.vmid} is a template, which cannot be patched.")
-    status = power.current(context.pve.api, context.pve.find())
-    state: Literal["running", "stopped"] = "running" if status.get("status") == "running" else "stopped"
-    context.journal.note(state_before=state, node=context.pve.node)
+    try:
+        return _guest(context, context.pve)
+    except (ProxmoxForbidden, ProxmoxUnauthorized):  # no waiting mends a token
+        raise
+    except ProxmoxError as error:
+        end = StepEnd.MOVED if isinstance(error, ProxmoxGone) else StepEnd.NODE_NOT_READY
+        raise StepFailed(to_step_failed(error).problem.outcome, error.message, end=end) from error
+
+
+def _guest(context: JobContext, pve: PveGuest) -> str:
+    if pve.row().get("template"):
+        raise StepFailed(Outcome.TARGET_STOPPED, f"Guest {pve.vmid} is a template, which cannot be patched.")
+    state = _note_state(context, pve)
+    will_start = state == "stopped" and context.plan.start_stopped
+    if will_start or not context.job.dry_run:
+        _await_free(context, pve)
+        if not context.job.dry_run:
+            _await_ha(context, pve)
+        state = _note_state(context, pve)  # a backup in the mode 'stop' has started the guest again by now
     if state == "stopped" and not context.plan.start_stopped:
         raise StepFailed(
             Outcome.TARGET_STOPPED,
-            f"Guest {context.job.vmid} is stopped. Start it, or order with --start-stopped (start_stopped).",
+            f"Guest {pve.vmid} is stopped. Start it, or order with --start-stopped (start_stopped).",
+            end=StepEnd.NOT_RUNNING,
         )
-    if not context.job.dry_run or state == "stopped":
-        _await_free(context, context.pve)
-        check_quorum(context.pve.api, context.pmxcfs)
-    return f"The guest is {state} on node {context.pve.node}."
+    if will_start or not context.job.dry_run:
+        check_quorum(pve.api, context.pmxcfs)
+    if not context.job.dry_run:
+        storage_room.check(context, pve)
+    return f"The guest is {state} on node {pve.node}."
+
+
+def _note_state(context: JobContext, pve: PveGuest) -> Literal["running", "stopped"]:
+    state: Literal["running", "stopped"] = "running" if pve.status().get("status") == "running" else "stopped"
+    if state != context.journal.facts.state_before:
+        context.journal.note(state_before=state, node=pve.node)
+    return state
+
+
+def _await_ha(context: JobContext, pve: PveGuest) -> None:
+    """Wait until HA would stop and start the guest for a rollback, if the order may need one. Raises StepFailed."""
+    if context.plan.rollback != "auto" or context.plan.clone_only:
+        return
+    until = context.pace.tick() + ha.ROUNDS
+    while (state := ha.state(pve.status())) not in HA_AT_REST:
+        if not storage_room.will_get_snapshot(context, pve):
+            return
+        if state in HA_STANDSTILL or context.pace.tick() >= until:
+            cause = HA_STANDSTILL.get(state, "The HA manager is at work on it.")
+            raise StepFailed(
+                Outcome.BLOCKED,
+                f"Guest {pve.vmid} could not be rolled back while its HA state is '{state}'. {cause} "
+                "Nothing was changed.",
+                says_unchanged=True,
+                end=StepEnd.NODE_NOT_READY,
+            )
+        context.wait(5)
 
 
 def _without_api(context: JobContext) -> str:
@@ -54,6 +99,7 @@ def _await_free(context: JobContext, pve: PveGuest) -> None:
                 Outcome.BLOCKED,
                 f"The {guest} is still busy after {BUSY:.0f} s: {reason}. Nothing was changed.",
                 says_unchanged=True,
+                end=StepEnd.LOCKED,
             )
         context.wait(5)
 
@@ -82,7 +128,7 @@ def check_quorum(api: Api, root: Path = quorum.PMXCFS) -> bool:
         message = (
             "The cluster has no quorum, so guests cannot be started, configured or rolled back; nothing was changed."
         )
-        raise StepFailed(Outcome.BLOCKED, message, says_unchanged=True)
+        raise StepFailed(Outcome.BLOCKED, message, says_unchanged=True, end=StepEnd.NODE_NOT_READY)
     return True
 
 

@@ -1,6 +1,7 @@
 """Protect a guest by a snapshot or a recent backup before a change, and remove old snapshots afterwards.
 
-If the plan requires protection and it is not possible, the job ends before its script.
+The job ends before its script if the plan requires protection and that is not possible. It also ends if a preferred
+snapshot fails for a cause that passes, or for a nearly full storage.
 """
 
 from contextlib import suppress
@@ -8,8 +9,15 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
-from nanny_ops.errors import ProxmoxError, ProxmoxUnreachable, SnapshotImpossible, TaskUnfinished
-from nanny_ops.machine.procedure import preflight, protection_check
+from nanny_ops.errors import (
+    GuestLocked,
+    NoQuorum,
+    ProxmoxError,
+    ProxmoxUnreachable,
+    SnapshotImpossible,
+    TaskUnfinished,
+)
+from nanny_ops.machine.procedure import preflight, protection_check, storage_room
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
@@ -17,6 +25,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import backup, power, snapshot
 from nanny_ops.machine.proxmox.guest import is_unfinished
 from nanny_ops.machine.proxmox.task import Upid, has_ended
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
 from nanny_ops.protocol.pve.volume import backup_gap
@@ -44,6 +53,7 @@ def protect(context: JobContext) -> str:
         return _back_up(context, context.pve) if requested == "require-backup" else _snapshot(context, context.pve)
     except ProxmoxError as error:
         _check_left_free(context, context.pve, error)
+        _check_cause(context, context.pve, error)
         if requested == "prefer-snapshot" and context.plan.backup_storage:
             return _back_up_instead(context, context.pve, error.message)
         return _continue_unprotected(context, error.message, upid=_task_of(error))
@@ -65,7 +75,42 @@ def _check_left_free(context: JobContext, pve: PveGuest, error: ProxmoxError) ->
         f"{error.message} Guest {pve.vmid} may still be locked or frozen; look at its tasks in Proxmox VE. "
         "Nothing was changed.",
         says_unchanged=True,
+        end=_end_of_busy(pve, error),
     )
+
+
+def _end_of_busy(pve: PveGuest, error: ProxmoxError) -> StepEnd | None:
+    """Return the end for a guest that may be busy; None if a task or a lock of this job needs a person."""
+    if isinstance(error, ProxmoxUnreachable):
+        return StepEnd.NODE_NOT_READY
+    with suppress(ProxmoxError):
+        if isinstance(error, GuestLocked) and pve.status().get("lock") != "snapshot":
+            return StepEnd.LOCKED
+    return None
+
+
+def _check_cause(context: JobContext, pve: PveGuest, error: ProxmoxError) -> None:
+    """Raise StepFailed if the protection has failed for a cause that no patch may go past.
+
+    What passes is waited for, since a patch that is tried again a little later gets its protection.
+    """
+    context.journal.note(protection=Protection(why_not=error.message, upid=_task_of(error)))
+    if end := _passing_cause(error):
+        raise StepFailed(Outcome.UNPROTECTED, f"{error.message} Nothing was changed.", says_unchanged=True, end=end)
+    with suppress(ProxmoxError):  # the first error is the one to report
+        storage_room.check(context, pve)  # it also notices a guest that has just moved
+
+
+def _passing_cause(error: ProxmoxError) -> StepEnd | None:
+    """Return the end for an error that is likely to pass by itself, else None."""
+    if isinstance(error, GuestLocked):
+        return StepEnd.LOCKED
+    if isinstance(error, (ProxmoxUnreachable, NoQuorum)):
+        return StepEnd.NODE_NOT_READY
+    said = f"{error.details.get('exit_status')} {error.details.get('reason')}"
+    if error.details.get("is_offline") or storage_room.OFFLINE.search(said):
+        return StepEnd.NODE_NOT_READY
+    return None
 
 
 def _may_run(error: ProxmoxError) -> bool:
@@ -280,6 +325,7 @@ def _continue_unprotected(context: JobContext, reason: str, *, upid: str = "") -
             Outcome.UNPROTECTED,
             f"The order requires protection ({context.plan.protect}): {reason} Nothing was changed.",
             says_unchanged=True,
+            end=StepEnd.NO_WAY_BACK,
         )
     context.notes.append(f"The target was patched without a snapshot or backup: {reason}")
     raise Skip(f"Continued without protection: {reason}")

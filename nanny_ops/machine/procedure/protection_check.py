@@ -5,11 +5,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from nanny_ops.errors import MachineError, ProxmoxError, SnapshotImpossible
+from nanny_ops.errors import MachineError, SnapshotImpossible
+from nanny_ops.machine.procedure import storage_room
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.target_query import Query, run_queries
-from nanny_ops.machine.proxmox import snapshot
+from nanny_ops.machine.proxmox import snapshot, thin_pool
 from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.logic.package_list import plain
@@ -29,10 +30,13 @@ def before_snapshot(context: JobContext, pve: PveGuest) -> None:
     conf, options = pve.api.get(f"{guest.path}/config"), snapshot.storage_options(pve.api)
     _check_fuse(context, pve, conf)
     for storage in snapshot.storages_of(guest, conf):
-        if (room := _room(context, pve, storage)) is not None:
+        if (room := storage_room.read(context, pve, storage)) is not None:
             setup = StorageSetup.of(options.get(storage, {"storage": storage}))
             claim = setup.snapshot_claim(guest.kind, snapshot.disks_of(guest, conf))
-            _require(f"Storage {storage}", room[0], protection.snapshot_reserve(room[1]) + claim, "a snapshot")
+            _require_room(storage, room, protection.snapshot_reserve(room.total) + claim, "a snapshot")
+    for pool in thin_pool.pools_of(pve.api, guest):
+        if shortage := storage_room.snapshot_shortage(pve, guest, pool):
+            raise SnapshotImpossible(shortage)
 
 
 def before_backup(context: JobContext, pve: PveGuest) -> None:
@@ -50,8 +54,8 @@ def before_backup(context: JobContext, pve: PveGuest) -> None:
         has_tmpdir=bool(defaults.get("tmpdir")),
         file_system=file_system_of(defaults["dumpdir"]) if kind == "dir" and defaults.get("dumpdir") else "",
     )
-    if (room := _room(context, pve, storage)) is not None:
-        _require(f"Storage {storage}", room[0], on_storage, "a backup")
+    if (room := storage_room.read(context, pve, storage)) is not None:
+        _require_room(storage, room, on_storage, "a backup")
     if on_root:
         left = to_int(pve.api.get(f"nodes/{pve.node}/status")["rootfs"].get("avail"))
         label = "the temporary copy of the container; set tmpdir in /etc/vzdump.conf"
@@ -87,18 +91,10 @@ def _check_fuse(context: JobContext, pve: PveGuest, conf: Mapping[str, Any]) -> 
         )
 
 
-def _room(context: JobContext, pve: PveGuest, storage: str) -> tuple[int, int] | None:
-    """Return the free and total bytes of a storage; None, with a note, if they are unknown."""
-    with suppress(ProxmoxError):  # this call probes all storages of the node, so one sleeping share makes it time out
-        status = pve.api.get(f"nodes/{pve.node}/storage/{storage}/status")
-        if status.get("avail") is not None:
-            return to_int(status["avail"]), to_int(status.get("total"))
-    with suppress(ProxmoxError):
-        for row in pve.api.get("cluster/resources", type="storage"):
-            if (row.get("node"), row.get("storage")) == (pve.node, storage) and (total := to_int(row.get("maxdisk"))):
-                return max(0, total - to_int(row.get("disk"))), total
-    context.notes.append(f"The free space of storage {storage} is unknown.")
-    return None
+def _require_room(storage: str, room: storage_room.Room, needed: int, label: str) -> None:
+    if not room.is_active:
+        raise SnapshotImpossible(f"Storage {storage} is offline or disabled.", is_offline=True)
+    _require(f"Storage {storage}", room.free, needed, label)
 
 
 def _require(place: str, left: int, needed: int, label: str) -> None:

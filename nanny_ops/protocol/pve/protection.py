@@ -1,5 +1,6 @@
 """The room that a snapshot or backup needs, and when it stalls its guest: the rules of the job and its forecast."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any
@@ -14,7 +15,19 @@ RESERVE, MAX_RESERVE = 0.02, 50 * 1024**3
 STALLS_FROM = dict.fromkeys(("nfs", "cifs", "glusterfs"), 50 * 1024**3) | {"dir": 200 * 1024**3}
 #: The most series of snapshots by other tools that are reported for a guest.
 MAX_SERIES = 5
+#: States in which the HA manager does nothing with a guest by itself, and would stop and start it for a rollback.
+HA_AT_REST = ("", "started", "stopped", "disabled", "ignored")
+#: States in which it does neither until somebody acts, with cause and remedy.
+HA_STANDSTILL = {
+    "freeze": "HA is disarmed, or its service on the node is being restarted; 'ha-manager crm-command arm-ha' arms it.",
+    "error": "HA has given up on it; set its HA state to 'disabled', which stops it, and then to 'started'.",
+}
 _ZFS = frozenset({"zfspool", "zfs"})
+#: Types whose volumes have all their room from the start, so that such a storage is often full by design.
+_PREALLOCATED = frozenset({"lvm", "iscsi", "iscsidirect"})
+#: A container's mount point into which packages are downloaded or installed.
+_SYSTEM_MOUNT = re.compile(r",mp=/(?:usr|var|var/cache|var/lib)/?(?:,|$)")
+_VM_DISK = re.compile(r"(?:scsi|virtio|sata|ide)\d+")
 #: File systems on which vzdump puts its temporary copy beside the archive; on others it uses /var/tmp.
 _TAKES_COPY = frozenset({"ext3", "ext4", "xfs", "reiserfs", "nfs", "nfs4"})
 
@@ -50,6 +63,17 @@ class StorageSetup:
         """Return the bytes that a snapshot of a guest's disks may claim here at once."""
         return self._size(disks) if self.thick and guest_kind == "qemu" else 0
 
+    def room_for_patch(self, guest_kind: str, total: int, *, is_written: bool, has_snapshot: bool) -> int:
+        """Return the free bytes below which a guest with a disk on this storage of ``total`` bytes is not patched.
+
+        ``is_written`` says whether the packages go to that disk, and ``has_snapshot`` whether the patch gets one.
+        """
+        if self.type in _PREALLOCATED or (self.thick and guest_kind == "qemu"):
+            return 0
+        if has_snapshot:
+            return snapshot_reserve(total)
+        return MIN_FREE_BYTES if is_written else 0
+
     def stalling_bytes(self, disks: Iterable[str]) -> int:
         """Return the size of a VM's qcow2 files here if it stands still for long during a snapshot, else 0."""
         size = self._size(disk for disk in disks if disk.partition(",")[0].endswith(".qcow2"))
@@ -62,6 +86,20 @@ class StorageSetup:
 def snapshot_reserve(total: int) -> int:
     """Return the free bytes that a storage of this size needs for a snapshot, beside what that claims."""
     return max(MIN_FREE_BYTES, min(MAX_RESERVE, int(total * RESERVE)))
+
+
+def system_storages(guest_kind: str, config: Mapping[str, Any]) -> list[str]:
+    """Return the storages to which an update writes: of a container's system folders, or of a VM's boot disk."""
+    if guest_kind == "lxc":
+        keys = [
+            key for key in config if key == "rootfs" or (key[:2] == "mp" and _SYSTEM_MOUNT.search(str(config[key])))
+        ]
+    else:
+        disks = [key for key in sorted(config) if _VM_DISK.fullmatch(key) and "media=cdrom" not in str(config[key])]
+        boot_order = _VM_DISK.findall(f"{config.get('boot')} {config.get('bootdisk')}")
+        keys = [key for key in boot_order if key in disks][:1] or disks
+    volumes = [str(config[key]).partition(",")[0] for key in keys]
+    return sorted({volume.partition(":")[0] for volume in volumes if ":" in volume})
 
 
 def series_warning(patterns: Sequence[str]) -> str:
