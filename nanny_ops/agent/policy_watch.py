@@ -26,7 +26,8 @@ POLL_INTERVAL = 5.0
 SETTLED = 1.0
 #: Seconds until the jobs' token is read again, which starts the helper; the same after a failure; and its time limit.
 TOKEN_INTERVAL, TOKEN_RETRY, TOKEN_DEADLINE = 3600.0, 300.0, 30.0
-#: Seconds after which a requested reading is repeated: Proxmox VE lists a guest's status up to ten seconds late.
+#: Seconds after which a requested reading is repeated, with the slow data that it has left out. Proxmox VE lists a
+#: guest as running for up to ten seconds after it has stopped.
 STATUS_LAG = 12.0
 #: Statuses from a control plane that accepts the policy only as part of readings.
 _NO_ROUTE = frozenset({404, 405})

@@ -1,5 +1,6 @@
 """Collect the cluster, nodes and guests of Proxmox VE: one report of changes per cycle."""
 
+import asyncio
 import logging
 from collections.abc import Iterator
 from typing import Any, ClassVar
@@ -10,7 +11,7 @@ from nanny_ops.agent.context import Context
 from nanny_ops.agent.spool import Reading
 from nanny_ops.errors import NannyError, Rejected
 from nanny_ops.machine.interface.verbs import ProxmoxReading, ReadProxmox
-from nanny_ops.protocol.pve.inventory import BODIES, InventoryAnswer
+from nanny_ops.protocol.pve.inventory import BODIES, MAX_AGE_MS, InventoryAnswer
 from nanny_ops.protocol.text.clock import stamp
 
 log = logging.getLogger(__name__)
@@ -47,7 +48,7 @@ class Proxmox:
         self._doubtful = False
 
     def renew(self, context: Context) -> None:
-        """Check the API token's permissions again at the next reading."""
+        """Check the API token's permissions again at the next reading, and keep it short: somebody waits for it."""
         del context
         self._doubtful = True
 
@@ -64,12 +65,15 @@ class Proxmox:
             return []
         self._cycle += 1
         self._at = stamp(self._now())
+        monotonic = asyncio.get_running_loop().time
+        began = monotonic()
         order = ReadProxmox(
             access=self._access,
             reports_cluster=self._logged.reports_cluster,
             speaks_for=self._logged.speaks_for,
             acknowledged=0 if self._legacy_cycles else self._acknowledged,
             doubts_rights=self._doubtful,
+            is_urgent=self._doubtful,
         )
         self._doubtful = False
         try:
@@ -82,10 +86,8 @@ class Proxmox:
             self._legacy_cycles -= 1
             return to_legacy_reports(self._reading.values)
         self._legacy_cycles = 0
-        return [
-            Reading(path=INVENTORY, body=msgspec.json.encode(part))
-            for part in split_report(self._reading.values, self._at)
-        ]
+        values = {**self._reading.values, "age_ms": min(round((monotonic() - began) * 1000), MAX_AGE_MS)}
+        return [Reading(path=INVENTORY, body=msgspec.json.encode(part)) for part in split_report(values, self._at)]
 
     async def deliver(self, readings: list[Reading]) -> list[Reading]:
         """Send the reports of the last reading; the responses set the scope of the next one.

@@ -5,7 +5,7 @@ the witness no longer lists it, or is silent, as after a failover. If both keep 
 claims it for its own node is a duplicate until one of them stops.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import datetime
 from typing import Any
@@ -44,6 +44,8 @@ def screen(tx: Tx, context: MergeContext) -> tuple[MergeContext, bool]:
     if context.is_first_part or kept:
         own = {vmid for vmid, node in stated if node == report.node}
         _dispute(tx, context, {vmid: holder for vmid, holder in kept.items() if vmid in own})
+    if context.is_first_part:
+        _ask_successors(tx, context, {vmid for vmid, _node in stated})
     if not kept:
         return context, resend
     allowed = replace(
@@ -91,6 +93,15 @@ def _returns(context: MergeContext, guest: Any) -> bool:
     was_silent = (guest.moved_at or EPOCH) - last.heard_at >= QUIET * SECOND
     is_own = any((one.vmid, one.node) == (guest.vmid, context.report.node) for one in context.report.usage)
     return was_silent and is_own and _lists(last, guest)
+
+
+def _ask_successors(tx: Tx, context: MergeContext, listed: Collection[int]) -> None:
+    """Ask the agents that have claimed a guest which this one no longer lists; their next report moves it."""
+    if context.last is not None and context.at < context.last.at:
+        return  # a late report is not stored, so the two agents would ask each other without end
+    claims = [claim for claim in node_claim_store.involving(tx, context.agent.id) if claim.state == "moving"]
+    freed = [claim for claim in claims if claim.holder_id == context.agent.id and int(claim.node) not in listed]
+    query_service.ask(tx, {claim.agent_id for claim in freed}, "proxmox", context.now)
 
 
 def _dispute(tx: Tx, context: MergeContext, kept: Mapping[int, Reporter]) -> None:

@@ -30,15 +30,17 @@ from nanny_ops.control.fleet import (
 from nanny_ops.control.fleet.cluster import elect_reporter, identify, may_report, silent_after
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.inventory_merge import MergeContext
-from nanny_ops.control.fleet.store import fact_store, inventory_store, proxmox_store
+from nanny_ops.control.fleet.store import fact_store, inventory_store, proxmox_store, reading_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.pve.inventory import UNNAMED, Fact, InventoryAnswer, InventoryReport
-from nanny_ops.protocol.text.clock import EPOCH, parse_stamp
+from nanny_ops.protocol.text.clock import EPOCH, TICK, parse_stamp
 
 Body = dict[str, Any]
 #: Days that raw usage and failed tasks are kept; older ones are not stored.
 RAW_DAYS, TASK_DAYS = 2, 30
+#: How far the clocks of two control planes may differ; a report that arrived later than that was before a step back.
+CLOCK_SLACK = timedelta(seconds=30)
 
 
 def instant(text: str, now: datetime) -> datetime:
@@ -67,7 +69,7 @@ def ingest(
     proxmox_store.lock(tx)
     require_current_team(tx, agent)
     agent_store.change(tx, agent.id, last_seen=seen)
-    last = inventory_store.reporter(tx, agent.id)
+    last = _last_report(tx, agent, report, at, now)
     if report.node == UNNAMED and last is not None:  # it has restarted and cannot read Proxmox VE yet
         report = replace(report, node=last.node)
     if not _is_admitted(tx, agent, report, decoded, is_connected, now):
@@ -90,6 +92,22 @@ def ingest(
     _remember(tx, context, body, incomplete)
     answer = _answer(tx, context, incomplete)
     return replace(answer, resend=True) if resend else answer
+
+
+def _last_report(tx: Tx, agent: HostAgent, report: InventoryReport, at: datetime, now: datetime) -> Reporter | None:
+    """Return an agent's last report, dated back if it only seems newer than this one because a clock was set back.
+
+    Otherwise every report would count as late, and be ignored, until that clock had caught up.
+    """
+    last = inventory_store.reporter(tx, agent.id)
+    if last is None or at >= last.at:
+        return last
+    is_own_step = last.heard_at > now + CLOCK_SLACK
+    is_step_of_node = inventory_merge.began_after(report, now, last.heard_at)
+    if not (is_own_step or is_step_of_node):
+        return last
+    reading_store.set_back(tx, agent.id, last.scope, at - TICK)
+    return replace(last, at=at - TICK, heard_at=min(last.heard_at, now), lacking_at=None)
 
 
 def _is_admitted(
@@ -286,7 +304,10 @@ def _remember(tx: Tx, context: MergeContext, body: bytes | None, incomplete: boo
         until=last.until if last and same else silent_after(last, context.now),
         lacking_at=since if incomplete else None,
         usage=usage.latest(
-            last.usage if last and same else None, body, usage.hours(context.report, context.is_authoritative_for)
+            last.usage if last and same else None,
+            body,
+            usage.hours(context.report, context.is_authoritative_for),
+            usage.age(context.report),
         ),
     )
     inventory_store.put_reporter(tx, row, known=last is not None)

@@ -3,7 +3,7 @@
 import uuid
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
@@ -71,6 +71,11 @@ class MergeContext:
     def is_authoritative_for(self, node: str) -> bool:
         """Check whether the agent is authoritative for a node and its guests."""
         return node == self.report.node or (self.is_reporter and node not in self.active_nodes)
+
+
+def began_after(report: InventoryReport, arrived_at: datetime, moment: datetime) -> bool:
+    """Return whether a reading is known to have begun after a moment; both times are by the control plane's clock."""
+    return report.age_ms is not None and arrived_at - timedelta(milliseconds=report.age_ms) > moment
 
 
 def merge_nodes(tx: Tx, context: MergeContext) -> tuple[dict[str, Node], list[Change]]:
@@ -214,9 +219,13 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
     changes: list[Change] = []
     for vmid, (report, body) in reported.items():
         old = known.get(vmid)
-        if old is not None and old.reported_by != context.agent.id and (old.told_at or EPOCH) > context.at:
-            continue  # it was migrated meanwhile, as its new node has already reported
+        if old is not None and _has_newer_report(context, old):
+            continue
         new = guest_row(context.place, context.agent, report, body, context.now, context.at, old)
+        if report.status == "unknown" and report.node == context.report.node and new.status != "running":
+            # Its node is up, but pvestatd is not. The guest may have been started since it was last seen stopped. One
+            # that was running keeps that status, so that it gets its order; the job asks the node itself.
+            new = replace(new, status="unknown")
         (fresh if old is None else changed).append(new)
         if old is not None and old.kind != new.kind:
             fleet_installed.forget(tx, context.place.scope, f"{old.kind}:{vmid}")
@@ -228,6 +237,13 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
     _mark_unknown(tx, context, view, nodes)
     changes += _listed(tx, context)
     return changes, _is_incomplete(context, view)
+
+
+def _has_newer_report(context: MergeContext, guest: Any) -> bool:
+    """Return whether a guest has migrated since this reading, and the agent of its new node has reported it already."""
+    if guest.reported_by == context.agent.id or (guest.told_at or EPOCH) <= context.at:
+        return False
+    return not began_after(context.report, context.now, guest.updated_at)  # else the two nodes' clocks only differ
 
 
 def guest_row(

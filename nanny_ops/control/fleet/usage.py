@@ -3,7 +3,7 @@
 import functools
 import zlib
 from collections.abc import Callable, Iterator
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
@@ -18,6 +18,8 @@ OF_NODES = ("swap", "maxswap", "iowait", "load")
 #: Averages by Proxmox VE of a guest's last hour, only in its newest reading.
 OF_HOURS = ("points", "cpu_mean", "cpu_max", "mem_mean", "mem_max", "netin", "netout", "diskread", "diskwrite")
 COLUMNS = (*SHARED, *COUNTERS, *OF_NODES)
+#: The row and the column, only in an agent's newest reading, with the age that this reading had when it arrived.
+READING, AGE_MS = "reading", "age_ms"
 
 Rows = Iterator[tuple[str, dict[str, float | None]]]
 
@@ -37,6 +39,21 @@ def hours(report: InventoryReport, is_authoritative: Callable[[str], bool]) -> b
     }
     names = tuple(f"hour_{name}" for name in OF_HOURS)
     return series.pack(series.of_rows(rows.items(), names)) if rows else None
+
+
+def age(report: InventoryReport) -> bytes | None:
+    """Return the packed age of a report; None if it does not tell it."""
+    if report.age_ms is None:
+        return None
+    return series.pack(series.of_rows([(READING, {AGE_MS: report.age_ms})], [AGE_MS]))
+
+
+def age_on_arrival(newest: bytes | None) -> timedelta:
+    """Return how long before its arrival an agent's newest reading began; 0 if that is unknown."""
+    reading = series.unpack(newest) if newest is not None else None
+    if reading is None or READING not in reading.keys:
+        return timedelta()
+    return timedelta(milliseconds=reading.at(reading.keys.index(READING))[AGE_MS] or 0)
 
 
 def keep(tx: Tx, team_id: str, scope: str, agent_id: str, at: datetime, body: bytes) -> None:

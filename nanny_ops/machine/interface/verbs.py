@@ -103,6 +103,8 @@ class ReadProxmox:
     seconds: float = 90.0
     #: Whether to check the API token's permissions again, and retry everything that was forbidden.
     doubts_rights: bool = False
+    #: Whether somebody waits for it, so that slow data which is known already is left to the next reading.
+    is_urgent: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

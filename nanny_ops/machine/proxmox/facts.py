@@ -139,6 +139,7 @@ def boot_disk(boot: str, config: Entry) -> str:
 
 def _common(resource: Entry, prefix: str) -> dict[str, Any]:
     memory = number(resource.get("maxmem"))
+    is_described = "template" in resource or resource.get("status") != "unknown"  # pvestatd marks templates
     return {
         "name": str(resource.get("name") or f"{prefix}{resource['vmid']}"),
         "status": str(resource.get("status") or "unknown"),
@@ -150,7 +151,7 @@ def _common(resource: Entry, prefix: str) -> dict[str, Any]:
         "tags": tags(str(resource.get("tags") or "")),
         "pool": str(resource.get("pool") or ""),
         "lock": str(resource.get("lock") or ""),
-        "template": bool(to_int(resource.get("template"))),
+        "template": bool(to_int(resource.get("template"))) if is_described else None,
         "ha_state": str(resource.get("hastate") or ""),
     }
 

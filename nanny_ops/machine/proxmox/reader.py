@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from nanny_ops.errors import ProxmoxError, ProxmoxUnauthorized, ProxmoxUnreachable
 from nanny_ops.machine.interface.verbs import ProxmoxReading, ReadProxmox
-from nanny_ops.machine.proxmox import cluster, delegation, facts, quorum, sections, usage
+from nanny_ops.machine.proxmox import cluster, delegation, facts, live_status, quorum, sections, usage
 from nanny_ops.machine.proxmox.breaker import Breaker
 from nanny_ops.machine.proxmox.configs import Configs
 from nanny_ops.machine.proxmox.data_quality import DataQuality, Quality, of_error
@@ -21,7 +21,7 @@ from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
 from nanny_ops.machine.proxmox.report import Delta, Report, Scope, make_scope
-from nanny_ops.machine.proxmox.row import Rows, describe_unexpected, with_fields
+from nanny_ops.machine.proxmox.row import Row, Rows, describe_unexpected, with_fields
 from nanny_ops.machine.proxmox.section_cache import SectionCache, Turn
 from nanny_ops.machine.proxmox.sections import Get, Section, Subject
 from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS
@@ -137,11 +137,13 @@ class Reader:
             return {"node": self._node or UNNAMED}
         rows = None if listed is None else listed.rows
         place = make_scope(self._node, status, rows, order.reports_cluster, order.speaks_for)
+        if rows is not None:
+            rows = self._with_live_status(rows, place, until)
         report = Report(place, rows, quality, self._delta, self._now(), listed or Rows())
         touched = self._nodes(report, until)
         guests = report.guest_rows()
         self._configurations(guests, place, until, touched)
-        self._slow_sections(report, guests, until - (1 - CHEAP) * order.seconds, touched)
+        self._slow_sections(report, guests, until - (1 - CHEAP) * order.seconds, touched, is_urgent=order.is_urgent)
         self._fill_report(report, guests)
         self._forget(rows)
         return report.values
@@ -219,6 +221,14 @@ class Reader:
         if isinstance(version, Mapping):
             self._release = str(version.get("version") or "")
 
+    def _with_live_status(self, rows: list[Row], place: Scope, until: float) -> list[Row]:
+        """Return the rows of /cluster/resources, after asking the nodes about guests that are not listed as running."""
+        nodes = {node for node in place.reported if place.is_online(node)}
+        limit = min(until, self._tick() + live_status.SECONDS)
+        answers = gather(live_status.calls(rows, nodes, self._get), limit, tick=self._tick)
+        # Without pvestatd a row has no name, by which the clone of a rehearsal is known.
+        return Rows(live_status.corrected(rows, answers)).without_clones().rows
+
     def _nodes(self, report: Report, until: float) -> set[int]:
         """Read the status and tasks of nodes; return the IDs of guests with new tasks."""
         calls: dict[tuple[str, str], Callable[[], Any]] = {}
@@ -247,7 +257,9 @@ class Reader:
         calls = self._configs.calls(readable, self._get, self._cycle, touched)
         self._configs.store(readable, gather(calls, until, tick=self._tick), wall)
 
-    def _slow_sections(self, report: Report, guests: Sequence[Entry], until: float, touched: set[int]) -> None:
+    def _slow_sections(
+        self, report: Report, guests: Sequence[Entry], until: float, touched: set[int], *, is_urgent: bool
+    ) -> None:
         place = report.scope
         wanted: list[tuple[Section, Subject]] = []
         for node in sorted(place.reported):
@@ -260,6 +272,9 @@ class Reader:
             wanted += [(section, cluster) for section in sections.CLUSTER]
             wanted += [(sections.VOTES, cluster)] if place.cluster is not None else []
         of_guests = self._guest_sections(guests, place, touched)
+        if is_urgent:
+            wanted = [turn for turn in wanted if not self._sections.can_wait(*turn)]
+            of_guests = [turn for turn in of_guests if not self._sections.can_wait(*turn)]
         delegated = self._delegated([*wanted, *of_guests], report.quality, until)
         now, skipped = self._tick(), set(delegated)
         due = [turn for turn in self._sections.due(wanted, now) if turn not in skipped]

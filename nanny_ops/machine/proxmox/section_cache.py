@@ -108,6 +108,14 @@ class SectionCache:
         """Return whether a reading has ended, with data or with an error."""
         return (section.name, subject.name) in self._entries
 
+    def can_wait(self, section: Section, subject: Subject) -> bool:
+        """Return whether an urgent reading may leave a section out: it is not read in each cycle, and was read before.
+
+        One that was forbidden cannot wait, since the reading may have been asked for because of a new privilege.
+        """
+        entry = self._entries.get((section.name, subject.name))
+        return bool(section.every) and entry is not None and entry.line.state != "forbidden"
+
     def forget(self, section: Section, subject: str) -> None:
         """Read a section again in the next cycle; the old data is used until then."""
         key = (section.name, subject)

@@ -13,7 +13,7 @@ others report as offline may only be disconnected from them: reports of its own 
 from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
-from annotated_types import MaxLen, MinLen
+from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.pve.cluster import BackupJob, Ceph, HaEntry
 from nanny_ops.protocol.pve.measure import Amount, Count, Moment, Name, Real, Text, Word
@@ -25,6 +25,8 @@ Source = Literal["api", "pmxcfs"]
 UNNAMED = "?"
 #: Maximum number of containers, and of VMs, in a report.
 BODIES = 500
+#: The greatest age that a report states: a day.
+MAX_AGE_MS = 86_400_000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -82,7 +84,7 @@ class GuestUsage:
     vmid: Vmid
     kind: GuestKind
     node: Name
-    #: ``unknown`` if the node is offline.
+    #: ``unknown`` if the node is offline, or if neither its pvestatd nor the node itself tells the status.
     status: Annotated[str, MinLen(1), MaxLen(64)]
     uptime: Count = 0
     cpu: Real | None = None
@@ -155,6 +157,9 @@ class InventoryReport:
 
     #: Start of the data collection.
     at: Annotated[str, MinLen(1), MaxLen(64)]
+    #: Milliseconds from then until the report was sent, by a clock that nobody can set. Null in the later parts of a
+    #: reading, in one that was spooled, and from agents before 0.5.0.
+    age_ms: Annotated[int, Ge(0), Le(MAX_AGE_MS)] | None = None
     #: The node whose API the agent read.
     node: Name
     #: Null outside a cluster, and from agents that do not report it.

@@ -5,6 +5,7 @@ from typing import Any
 
 from fastapi import Request
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.http import body_limit
 from nanny_ops.control.http.caller import AsAgent
@@ -12,6 +13,7 @@ from nanny_ops.control.http.limit import admit
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.request_body import Record
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.rollouts import reading_wakeup
 from nanny_ops.control.state import Control
 from nanny_ops.control.support.computation import compute
 from nanny_ops.protocol.pve.inventory import InventoryAnswer, InventoryReport
@@ -69,6 +71,10 @@ async def report_inventory(request: Request, agent: AsAgent, control: Control) -
     fleet_inventory.instant(report.at, now)
     admit(request.scope, control.limits.inventory(agent.id, now.timestamp()))
     observe, is_connected = control.legacy.observe_uptimes, control.streams.is_connected
-    return await control.database.write_background(
-        lambda tx: fleet_inventory.ingest(tx, agent, report, decoded, now, observe, is_connected)
-    )
+
+    def store(tx: Tx) -> InventoryAnswer:
+        answer = fleet_inventory.ingest(tx, agent, report, decoded, now, observe, is_connected)
+        reading_wakeup.after_report(tx, agent, now)
+        return answer
+
+    return await control.database.write_background(store)

@@ -20,6 +20,7 @@ from nanny_ops.protocol.operation import OPEN
 #: Stands for the kind of an upgrade that has failed, and waits for a repair.
 REPAIR = "repair"
 _TEAM, _SCOPE = bindparam("team", type_=Text), bindparam("scope", type_=Text)
+_AGENT = bindparam("agent", type_=Text)
 _AGENT_SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
 _ACTIVE = (agents.c.team_id == _TEAM) & (agents.c.status != "revoked")
 _HOSTS = (
@@ -60,6 +61,15 @@ _UNSETTLED = TARGETS.where(
     rollout_targets.c.operation_id.in_(select(rollouts.c.operation_id).where(rollouts.c.team_id == _TEAM, IS_OPEN)),
     rollout_targets.c.state.in_(("pending", "running", "failed")),
     (rollout_targets.c.state != "pending") | ((rollout_targets.c.step == "probe") & _WORKING),
+)
+_WAITS_NEAR = select(rollout_targets.c.position).where(
+    rollout_targets.c.operation_id == rollouts.c.operation_id,
+    rollout_targets.c.state == "pending",
+    rollout_targets.c.reason != "",
+    rollout_targets.c.scope == select(reporters.c.scope).where(reporters.c.agent_id == _AGENT).scalar_subquery(),
+)
+_WAITING = select(rollouts.c.operation_id).where(
+    rollouts.c.team_id == _TEAM, rollouts.c.state == "running", _WAITS_NEAR.exists()
 )
 
 
@@ -152,6 +162,11 @@ def has_rehearsal(tx: Tx, agent_id: str, *, only_tries: bool) -> bool:
     """Return whether an agent has an open try on a clone or, without ``only_tries``, an open rehearsed patch."""
     rows = tx.connection.execute(_REHEARSED, {"agent": agent_id}).all()
     return any(is_try or (mode == "apply" and not only_tries) for is_try, mode in rows)
+
+
+def rollouts_waiting_near(tx: Tx, team_id: str, agent_id: str) -> list[str]:
+    """Return the running rollouts in which a target in an agent's scope waits for something."""
+    return list(tx.connection.execute(_WAITING, {"team": team_id, "agent": agent_id}).scalars())
 
 
 def busy_in_rollouts(tx: Tx, team_id: str) -> list[Target]:

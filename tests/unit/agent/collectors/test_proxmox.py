@@ -89,6 +89,7 @@ def test_each_cycle_sends_one_report_with_changes_since_the_last(tmp_path: Path)
     control, inventory = control_with()
     assert run(machine, control, 3) == [[], [], []]
     assert [one.acknowledged for one in machine.orders] == [0, 1, 2]
+    assert inventory.bodies[0].pop("age_ms") >= 0
     assert inventory.bodies[0] == {"at": "2026-01-01T12:00:00.000Z", **VALUES}
 
 

@@ -93,6 +93,8 @@ def test_a_quiet_cycle_asks_for_little() -> None:
         "cluster/ha/status/current",
         "cluster/resources",
         "cluster/status",
+        "nodes/pve1/lxc",  # these two only because the node has stopped guests of both kinds
+        "nodes/pve1/qemu",
         "nodes/pve1/status",
         "nodes/pve1/tasks?limit=500&since=1795295667&source=all",
     ]
