@@ -37,6 +37,14 @@ class StepEnd(StrEnum):
     NODE_NOT_READY = "node_not_ready"
     #: The storage lacks room for the update or for a rollback, which no waiting mends.
     NO_WAY_BACK = "no_way_back"
+    #: Another process in the target held the lock of the package manager, such as unattended-upgrades.
+    PACKAGES_LOCKED = "packages_locked"
+    #: The job was killed before its script began, as by a restart of the node.
+    CUT_SHORT = "cut_short"
+    #: There was no update to install.
+    NOTHING_TO_DO = "nothing_to_do"
+    #: Any other failure before the first change, such as that of a pre hook, of a rehearsal or of a dry run.
+    FAILED_UNCHANGED = "failed_unchanged"
 
     # The target was changed, and is broken.
     #: The health check, a probe or a hook that must succeed has failed.
@@ -126,6 +134,11 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.NO_NETWORK: Row(Change.NOTHING, Next.RETRY),
     StepEnd.NODE_NOT_READY: Row(Change.NOTHING, Next.RETRY),
     StepEnd.NO_WAY_BACK: Row(Change.NOTHING, Next.MISS),
+    StepEnd.PACKAGES_LOCKED: Row(Change.NOTHING, Next.RETRY),
+    StepEnd.CUT_SHORT: Row(Change.NOTHING, Next.RETRY),
+    StepEnd.NOTHING_TO_DO: Row(Change.NOTHING, Next.GO_ON),
+    # This one needs no snapshot either, but waiting does not mend it, and it may speak against the updates.
+    StepEnd.FAILED_UNCHANGED: Row(Change.NOTHING, Next.FAIL),
     # Only firm evidence rolls back, since a rollback discards what the guest has written since its snapshot.
     StepEnd.UNHEALTHY: Row(Change.BROKEN, Next.ROLL_BACK),
     StepEnd.DID_NOT_START: Row(Change.BROKEN, Next.ROLL_BACK),
