@@ -37,19 +37,20 @@ from nanny_ops.machine.jobs.job import BUSY
 from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.jobs.reboot_job import RebootRun
 from nanny_ops.machine.jobs.restart_job import restart
-from nanny_ops.machine.jobs.rollback_job import RollbackRun
+from nanny_ops.machine.jobs.rollback_job import RollbackRun, await_starter
 from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
 from nanny_ops.machine.procedure import access
+from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import Records
-from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow
+from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, repair_options
 from nanny_ops.machine.proxmox.quorum import PMXCFS
+from nanny_ops.machine.proxmox.root import Root, RootApi
 from nanny_ops.machine.proxmox.task import Api, Pace
-from nanny_ops.machine.rehearsal.node import Root, RootApi
 from nanny_ops.machine.run import ProcessResult, daemonize, run_to_files, signal_session
 from nanny_ops.machine.system import readiness
 from nanny_ops.machine.system.boot import find_live_session, mark_session
@@ -132,9 +133,10 @@ class Supervisor:
                 return self._run_programs(job, busy)
             if isinstance(job, PruneJob):
                 inside = partial(self._target, job, stack)
-                return PruneRun(self.directory, job, self.connect, self.pace, inside=inside).execute(busy)
+                prune = PruneRun(self.directory, job, self.connect, self.pace, inside=inside, root=self.root)
+                return prune.execute(busy)
             if isinstance(job, RollbackJob):
-                return RollbackRun(self.directory, job, journal, self.connect, self.pace).execute(busy)
+                return RollbackRun(self.directory, job, journal, self.connect, self.pace, root=self.root).execute(busy)
             return RebootRun(self.directory, job, journal, self.environ, now=self.now).execute(stack.close)
 
     def _check_readiness(self, job: ReadinessJob, stack: ExitStack) -> JobResult:
@@ -165,6 +167,8 @@ class Supervisor:
         if reboots and started:
             return ""
         jobs_dir, hold = self.directory.parent, target_lock.for_reboot if reboots else target_lock.for_job
+        if isinstance(job, RollbackJob):
+            await_starter(jobs_dir, job.vmid, self.pace)
         try:
             stack.enter_context(hold(jobs_dir, job.job_id, job.vmid))
             if not started:
@@ -187,9 +191,11 @@ class Supervisor:
             context, lambda started: self._run(context, call, started), lambda: self._resume(context, call)
         )
         if context.plan.rehearse:
-            return self._run_rehearsed(workflow, call, started=started)
-        run_result = workflow.resume() if started else self._begin(workflow, job)
-        return _result(run_result, workflow.report(run_result))
+            result = self._run_rehearsed(workflow, call, started=started)
+        else:
+            run_result = workflow.resume() if started else self._begin(workflow, job)
+            result = _result(run_result, workflow.report(run_result))
+        return replace(result, baseline=carrying.for_result(context))
 
     def _run_rehearsed(self, workflow: Workflow, call: Call, *, started: bool) -> JobResult:
         from nanny_ops.machine.rehearsal.steps import RehearsalSteps  # other jobs need not pay for its import
@@ -257,6 +263,7 @@ class Supervisor:
             no_pve=why_not,
             node_api=api if job.vmid is None else None,
             pmxcfs=pmxcfs,
+            root=self.root,
             now=self.now,
             pace=self.pace,
             log=self._log,
@@ -290,6 +297,7 @@ class Supervisor:
             (self.directory / "started").touch(mode=0o600, exist_ok=False)
             sync(self.directory)
 
+        call = replace(call, arguments=[*call.arguments, *repair_options(context)])
         return _evaluate(context.job, context.scripts.run(call, on_start=mark_begun))
 
     def _resume(self, context: JobContext, call: Call) -> RunResult | None:

@@ -6,10 +6,13 @@ kind               further keys
 ``left``           name, old_version, version, why, security (true, false or null); docs/development/patch-scripts.md
 ``conffile``       path of a new configuration file saved beside one that an administrator changed
 ``lock``           pid, name of the process that held the package manager's lock when the script gave up
-``interrupted``    what: remains of an interrupted transaction; repaired: true or false
+``interrupted``    what: remains of an interrupted transaction; repaired: true or false; known: true if the run
+                   has found all of them, and has gone on beside them
 ``failed``         name of a package that dpkg could not install; version, if it was not unpacked; one line of its
                    output; decisive: true for the line that names the cause
 ``not_refreshed``  repository whose index could not be fetched
+``no_network``     no further keys: the run has installed nothing, since it could not reach its repositories
+``changed``        no further keys: the run may have changed something, though its list is empty
 ``reboot``         required: true, false or null; why: list of texts
 ``service``        name of a service that uses files that were replaced; why it was left; packages of those files
 ``restarted``      name of a service that was restarted
@@ -21,6 +24,7 @@ kind               further keys
 ``warning``        text of a problem that did not stop the run; it is added to the report's notes
 ``system``         id, version, name and, if os-release has it, support_end: the last day of support
 ``docker``         no further keys: a Docker engine runs, so the agent lists its projects
+``repairs``        no further keys: the prepared repairs of a release upgrade have run
 ``ended``          how: partial, blocked, quarantined, disk_full or untested; else any exit code but 0 is a failure;
                    by: restarts, if nothing else has made it partial
 =================  ===================================================================================================
@@ -58,7 +62,10 @@ NAME, PATH, WORD = 255, 4096, 64
 
 Ended = Literal["", "partial", "blocked", "quarantined", "disk_full", "untested"]
 Record = dict[str, Any]
-_FOR_THE_JOB = ("ended", "ended_by_restarts", "rows", "profiles", "has_docker", "failed")
+_FOR_THE_JOB = (
+    "ended", "ended_by_restarts", "rows", "profiles", "has_docker", "has_run_repairs", "failed",
+    "leaves_half_installed", "has_no_network", "may_have_changed",
+)  # fmt: skip
 #: Maximum number of failed packages, and of lines for each.
 MAX_FAILED, MAX_LINES = 5, 40
 
@@ -103,7 +110,13 @@ class Notes:
     #: Whether it is partial only because services were not running right after their restart.
     ended_by_restarts: bool = False
     has_docker: bool = False
+    #: Whether the prepared repairs of a release upgrade have run.
+    has_run_repairs: bool = False
     failed: list[FailedPackage] = field(default_factory=list)
+    #: Whether ``interrupted`` names remains that are not repaired, and that the run has not merely gone on beside.
+    leaves_half_installed: bool = False
+    has_no_network: bool = False
+    may_have_changed: bool = False
 
     def recovered(self) -> "Notes":
         """Return the notes as they are once the services that seemed not to start again have come back."""
@@ -173,6 +186,7 @@ def _lock(notes: Notes, record: Record) -> None:
 
 def _interrupted(notes: Notes, record: Record) -> None:
     notes.interrupted = Interrupted(what=_text(record, "what", PATH), repaired=record.get("repaired") is True)
+    notes.leaves_half_installed = not notes.interrupted.repaired and record.get("known") is not True
 
 
 def _failed(notes: Notes, record: Record) -> None:
@@ -247,6 +261,18 @@ def _docker(notes: Notes, _record: Record) -> None:
     notes.has_docker = True
 
 
+def _repairs(notes: Notes, _record: Record) -> None:
+    notes.has_run_repairs = True
+
+
+def _no_network(notes: Notes, _record: Record) -> None:
+    notes.has_no_network = True
+
+
+def _changed(notes: Notes, _record: Record) -> None:
+    notes.may_have_changed = True
+
+
 def _ended(notes: Notes, record: Record) -> None:
     how = record.get("how")
     if how == "partial" or how == "blocked" or how == "quarantined" or how == "disk_full" or how == "untested":
@@ -283,5 +309,8 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "system": _system,
     "warning": _appender("notes", "text", PATH, MAX_STEPS),
     "docker": _docker,
+    "no_network": _no_network,
+    "changed": _changed,
+    "repairs": _repairs,
     "ended": _ended,
 }

@@ -97,6 +97,25 @@ class NetworkItem(Struct, frozen=True):
         return ":" not in self.name and "IPv6" not in self.name
 
 
+class Knock(Struct, frozen=True):
+    """A TCP port of a guest that has answered its node, if only with a refusal."""
+
+    address: str
+    port: int
+    is_open: bool
+
+    def __str__(self) -> str:
+        """Return its name for messages."""
+        return f"{self.address}:{self.port}"
+
+
+class VmSigns(Struct, frozen=True, kw_only=True):
+    """The signs of life of a virtual machine, beside its guest agent: whether it has sent packets, and its ports."""
+
+    has_sent: bool
+    knocks: list[Knock]
+
+
 @dataclass(frozen=True)
 class StageFacts:
     """What was seen of a target in one stage."""
@@ -127,6 +146,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     started_guest: bool = field(name="started", default=False)
     #: The state that was requested of HA before that start.
     ha_wanted: str = ""
+    #: Whether the job may have cleared its HA flag ``auto-rebalance``, and so has to set it again.
+    rebalancing_paused: bool = False
 
     # Protection
     #: The name of the snapshot, recorded before Proxmox VE is asked for it.
@@ -141,6 +162,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     removed_snapshots: list[str] = field(name="removed", default_factory=list)
     #: Snapshots with our kind of name that no job of this node has recorded.
     strays: list[str] = field(default_factory=list)
+    #: What to do about the lock that the failed removal of a snapshot has left on the guest.
+    lock_left: str = ""
 
     # The script
     #: Whether the target was protected and ran; from then on, the post hooks that always run are due.
@@ -160,6 +183,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     unread_before: dict[str, str] = field(default_factory=dict)
     #: Why the health check cannot read the target, or run one of its own checks; empty if it can.
     unreadable: str | None = None
+    #: The addresses on which the target listened on port 53 before the change; None if the job has not looked.
+    dns_addresses: list[str] | None = None
     #: A ``Baseline`` as JSON, if the services are watched. Its record is in ``health``, above this module.
     baseline: dict[str, Any] | None = None
     #: The services that ran before the change; only releases up to 0.2 have recorded it, in place of a profile.
@@ -180,6 +205,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: What the failing services said, and the packages that may have broken them.
     evidence: list[SavedEvidence] = field(default_factory=list)
     suspects: list[Suspect] = field(default_factory=list)
+    #: Why the checks after the change prove nothing, such as a migration of the guest; empty if they count.
+    out_of_sight: str = ""
     #: The differences with which the job has ended; None if nothing was compared.
     service_changes: list[ServiceChange] | None = None
 
@@ -192,7 +219,7 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     rolled_back: bool | None = None
     #: The time between snapshot and rollback, whose changes of data are lost.
     discarded_seconds: int | None = None
-    #: Of an ordered rollback: whether the guest ran before it; None until it begins.
+    #: Of an ordered rollback: whether the guest ran before it or is to run after it; None until it begins.
     guest_ran: bool | None = field(name="ran", default=None)
 
     # An ordered reboot
@@ -201,6 +228,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     reboot_problem: str = field(name="problem", default="")
     #: Whether the guest was shut down and could not be started.
     left_stopped: bool = field(name="stopped", default=False)
+    #: Read before it; None unless the guest is a virtual machine whose guest agent answered.
+    vm_signs: VmSigns | None = None
 
     # Applications
     #: Whether a Docker engine runs; None if that is unknown.
@@ -289,7 +318,9 @@ ONLY_REPORTED = frozenset(
         "discarded_seconds",
         "evidence",
         "images_left",
+        "dns_addresses",
         "leftovers",
+        "lock_left",
         "logs_at_repair",
         "node",
         "overridden",

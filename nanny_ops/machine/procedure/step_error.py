@@ -1,5 +1,7 @@
 """The exception with which a step ends its job."""
 
+from typing import NamedTuple
+
 from nanny_ops.errors import (
     DiskFull,
     GuestLocked,
@@ -7,17 +9,29 @@ from nanny_ops.errors import (
     MachineError,
     NoQuorum,
     ProxmoxGone,
+    ProxmoxUnreachable,
 )
 from nanny_ops.machine.targets.target import Problem
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 
-_OUTCOMES: tuple[tuple[type[MachineError], Outcome], ...] = (
-    (GuestLocked, Outcome.BLOCKED),
-    (NoQuorum, Outcome.BLOCKED),
-    (GuestStopped, Outcome.TARGET_STOPPED),
-    (ProxmoxGone, Outcome.TARGET_UNKNOWN),
-    (DiskFull, Outcome.DISK_FULL),
+
+class _Meaning(NamedTuple):
+    """What an error means for a job. Its end applies only before the script, when nothing is changed yet."""
+
+    error: type[MachineError]
+    #: None leaves the outcome to the caller.
+    outcome: Outcome | None
+    end: StepEnd | None
+
+
+_MEANINGS = (
+    _Meaning(GuestLocked, Outcome.BLOCKED, StepEnd.LOCKED),
+    _Meaning(NoQuorum, Outcome.BLOCKED, StepEnd.NODE_NOT_READY),
+    _Meaning(ProxmoxUnreachable, None, StepEnd.NODE_NOT_READY),
+    _Meaning(GuestStopped, Outcome.TARGET_STOPPED, StepEnd.NOT_RUNNING),
+    _Meaning(ProxmoxGone, Outcome.TARGET_UNKNOWN, StepEnd.MOVED),
+    _Meaning(DiskFull, Outcome.DISK_FULL, None),
 )
 
 
@@ -38,6 +52,8 @@ class StepFailed(Exception):
 
 
 def to_step_failed(error: MachineError, otherwise: Outcome = Outcome.AGENT_ERROR) -> StepFailed:
-    """Convert an error to the matching outcome."""
-    outcome = next((word for kind, word in _OUTCOMES if isinstance(error, kind)), otherwise)
-    return StepFailed(outcome, error.message)
+    """Convert an error to the matching outcome and end."""
+    for meaning in _MEANINGS:
+        if isinstance(error, meaning.error):
+            return StepFailed(meaning.outcome or otherwise, error.message, end=meaning.end)
+    return StepFailed(otherwise, error.message)

@@ -12,16 +12,18 @@ from functools import partial
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.launch import pending_clone
 from nanny_ops.machine.launch.pending_clone import PendingClone
-from nanny_ops.machine.procedure import step_script
+from nanny_ops.machine.procedure import ending, step_script
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.proxmox.root import RootApi
 from nanny_ops.machine.rehearsal import admission, clone, removal, script
-from nanny_ops.machine.rehearsal.node import Node, RootApi
+from nanny_ops.machine.rehearsal.node import Node
 from nanny_ops.machine.rehearsal.trial import Trial
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import PCT_TIMEOUT, Target, folder
 from nanny_ops.protocol.logic.progress import REHEARSAL_STEPS
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.rehearsal import MAX_VERSIONS, TURN, Rehearsal
@@ -105,6 +107,7 @@ class RehearsalSteps:
         if self.context.plan.clone_only and run_result.outcome is Outcome.REHEARSAL_FAILED:  # an answer, no failure
             reason = f"{_ONLY_A_TRY} The clone broke: {found.reason}"
             run_result = replace(run_result, outcome=Outcome.NOTHING_TO_DO, reason=reason)
+            report = replace(report, end=StepEnd.NOTHING_TO_DO.value)
         words = [run_result.reason, found.summary() if found.result == "passed" else "", found.left]
         return replace(run_result, reason=" ".join(filter(None, words))), replace(report, rehearsal=found)
 
@@ -138,10 +141,13 @@ class RehearsalSteps:
         context = self.context
         arguments = [*script.for_clone(context.job.argv), "--download-only"]
         done = step_script.run(context, context.target, DOWNLOAD, arguments)
+        end = ending.said_by_script(done)
         if done.outcome in _OF_ANY_PATCH:
-            raise StepFailed(done.outcome, done.reason, says_unchanged=True)
+            raise StepFailed(done.outcome, done.reason, says_unchanged=True, end=end)
         if done.outcome not in (*GOOD, Outcome.PARTIAL):  # the patch itself will name a repository that is down
-            raise admission.refusal(f"The download failed. {done.reason}")
+            refusal = admission.refusal(f"The download failed. {done.reason}")
+            refusal.end = end
+            raise refusal
         context.journal.note(downloaded=(versions := script.versions(done)))
         return f"{counted(len(versions), 'package is', 'packages are')} ready to install."
 

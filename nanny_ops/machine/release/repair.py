@@ -11,7 +11,7 @@ from datetime import timedelta
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.launch import repair_decision
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.procedure import hook, rollback, step_script
+from nanny_ops.machine.procedure import ending, hook, rollback, step_script
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -19,8 +19,10 @@ from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.release import network, reboot
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import RunState
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import WATCH
+from nanny_ops.protocol.logic.step_end import Next
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.repair_wait import MAX_LINE, MAX_LINES, MAX_WAITS, RepairWait
 from nanny_ops.protocol.text import clock, duration
@@ -30,22 +32,20 @@ from nanny_ops.protocol.text.plural import first_of
 PAUSE, SCRIPT_PAUSE = 1.0, 5.0
 #: Suspects that are named.
 NAMED = 5
-#: How the script begins its note on the prepared repairs.
-REPAIRS_RAN = "Prepared repairs have run"
 #: The steps that judge the upgraded guest; they run again after each repair.
 _JUDGING = (reboot.STEP, network.STEP, "bake", "probe", WATCH)
 
 
 def were_prepared(run_result: RunResult) -> bool:
     """Return whether a run of the script has included prepared repairs."""
-    notes = note.read(run_result.done.stdout).notes if run_result.done else []
-    return any(text.startswith(REPAIRS_RAN) for text in notes)
+    return run_result.done is not None and note.read(run_result.done.stdout).has_run_repairs
 
 
 def may_wait(context: JobContext, failure: RunResult) -> bool:
     """Return whether a failure is one that the job would roll back, and may first wait with."""
     facts = context.journal.facts
-    is_due = failure.outcome is not Outcome.CANCELLED and facts.rollback_cause is None and rollback.possible(context)
+    rolls_back = step_end.follows(ending.of_failure(failure)) is Next.ROLL_BACK
+    is_due = rolls_back and facts.rollback_cause is None and rollback.possible(context)
     return is_due and _seconds(context) > 0 and facts.repair_waits < MAX_WAITS
 
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 
 from nanny_ops.machine.packages import note
+from nanny_ops.machine.procedure import script_record
 from nanny_ops.machine.procedure.health import evidence, stoppage
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -82,7 +83,7 @@ class Upgrade(Workflow):
         elif resumed.done is None or resumed.outcome in UNREACHABLE or _is_untouched(resumed):
             failure = RunResult(Outcome.UNHEALTHY, f"The installation could not be continued. {resumed.reason}")
         else:
-            self._save_result(resumed, f"{repair.step_name(context)}.")
+            script_record.save(context, resumed, f"{repair.step_name(context)}.")
             repair.add_to_output(context)
         context.remember(must_resume=False)
         return (earlier if failure else resumed), failure

@@ -16,6 +16,7 @@ from nanny_ops.machine.targets.container_scripts import FOLDER_KEPT, NO_PIPES
 from nanny_ops.machine.targets.stall_detector import StallDetector
 from nanny_ops.machine.targets.target import PCT_TIMEOUT, Call, Problem, RunState, Target
 from nanny_ops.protocol.logic.package_list import parse, plain
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import RemainingPackage
@@ -95,6 +96,8 @@ class RunResult:
     outcome: Outcome
     reason: str
     done: ProcessResult | None = None
+    #: The way in which it has ended, once a step has named that.
+    end: StepEnd | None = None
 
 
 @dataclass(frozen=True)
@@ -152,7 +155,7 @@ class ScriptRun:
         for _ in range(REATTACH_TRIES):
             standing = self.target.run_state(call.job_id)
             if standing is RunState.TORN:
-                return self._not_run(call, _TORN)
+                return replace(self._not_run(call, _TORN), end=StepEnd.CUT_SHORT)
             if standing is RunState.GONE:
                 self._clean_up(call)
                 return None

@@ -34,10 +34,14 @@ _OF_MACHINE = re.compile(r"(?i)no space left|quota exceeded|read-only file|out o
 
 def record(context: JobContext, stdout: bytes) -> None:
     """Put the packages that failed in a script's output before the other evidence and suspects; it can be repeated."""
-    failed, facts = note.read(stdout).failed, context.journal.facts
+    notes = note.read(stdout)
+    failed = notes.failed
+    facts = context.journal.facts
     if not failed:
         return
     versions = {package.name: package.version for package in packages_or_none(stdout) or ()}
+    # A version that the script has replaced by the earlier one is in no list of changes.
+    versions |= {package.name: package.version for package in notes.left if package.why == "failed"}
     suspects = [
         Suspect(name=one.name, version=one.version or versions.get(one.name, ""), why=INSTALLATION)
         for one in failed

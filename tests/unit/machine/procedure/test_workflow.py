@@ -10,7 +10,7 @@ import pytest
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.job_facts import ScriptResult
 from nanny_ops.machine.procedure.journal import Journal
-from nanny_ops.machine.procedure.workflow import INTERRUPTED
+from nanny_ops.machine.procedure.reason import INTERRUPTED
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport

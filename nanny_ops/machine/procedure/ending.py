@@ -1,0 +1,146 @@
+"""Name the end of a patch job. Nothing is decided here: ``protocol/logic/step_end.py`` says what follows a name.
+
+=========================================  =====================
+what the job has seen                      function
+=========================================  =====================
+it ended before it changed anything        :func:`without_change`
+a hook or a probe failed after the script  :func:`of_failure`
+dpkg stopped, and the services work        :func:`of_stop`
+it has tried a rollback                    :func:`of_rollback`
+it only checked an earlier patch           :func:`of_health_check`
+=========================================  =====================
+
+A step that knows better names the end itself, by ``StepFailed(..., end=...)`` or ``journal.note(end=...)``.
+"""
+
+from nanny_ops.machine.packages import note
+from nanny_ops.machine.procedure import probe, rollback, sight
+from nanny_ops.machine.procedure.health import result
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, packages_or_none
+from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.text import clock
+
+#: The age in seconds up to which a snapshot is rolled back to, only to put dpkg in order. Such a guest serves, and
+#: gets its other updates without a rollback too, so that is not worth more than a few minutes of its data.
+LITTLE_DISCARDED = 600
+#: Outcomes that a step in the guest also has if the guest is moved or stopped under it.
+_MAY_BE_OF_THE_GUEST = (*UNREACHABLE, Outcome.AGENT_ERROR, Outcome.HOOK_FAILED, Outcome.UNPROTECTED)
+_AFTER_ROLLBACK = (StepEnd.ROLLED_BACK, StepEnd.ROLLED_BACK_UNCHECKED, StepEnd.ROLLBACK_FAILED)
+
+
+def without_change(context: JobContext, run_result: RunResult) -> StepEnd | None:
+    """Return the end of a job that has certainly changed nothing; None if its script may have changed something."""
+    if context.journal.facts.script_begun and not context.job.dry_run:
+        return said_by_script(run_result)
+    for end in (run_result.end, step_end.named(context.journal.facts.end), said_by_script(run_result)):
+        if end is not None and step_end.changed_nothing(end):
+            return end
+    if run_result.outcome in GOOD:
+        return StepEnd.DONE if context.job.dry_run else StepEnd.NOTHING_TO_DO
+    if run_result.outcome is Outcome.CANCELLED:
+        return StepEnd.CANCELLED
+    return _of_guest(context, run_result) or StepEnd.FAILED_UNCHANGED
+
+
+def said_by_script(run_result: RunResult) -> StepEnd | None:
+    """Return the end of a script that says that it has changed nothing, and why; else None."""
+    if run_result.outcome is Outcome.NOTHING_TO_DO:
+        return StepEnd.NOTHING_TO_DO
+    if run_result.outcome is Outcome.UNTESTED:
+        return StepEnd.FAILED_UNCHANGED
+    if run_result.done is None:
+        return None
+    notes = note.read(run_result.done.stdout)
+    if packages_or_none(run_result.done.stdout) != [] or notes.restarted or notes.may_have_changed:
+        return None
+    if run_result.outcome is Outcome.BLOCKED:
+        return StepEnd.PACKAGES_LOCKED
+    if run_result.outcome is Outcome.DISK_FULL and notes.ended == "disk_full":  # it checks that before it installs
+        return StepEnd.NO_WAY_BACK
+    if notes.has_no_network and run_result.outcome in (Outcome.SCRIPT_FAILED, Outcome.PARTIAL):
+        return StepEnd.NO_NETWORK
+    return None
+
+
+def _of_guest(context: JobContext, run_result: RunResult) -> StepEnd | None:
+    """Return the end of a step that has failed because its guest was moved, stopped or out of reach; else None."""
+    facts = context.journal.facts
+    # Without a state, the preflight has refused the guest as a template or as unknown. A lock that our own snapshot
+    # has left does not go away by waiting.
+    if run_result.outcome not in _MAY_BE_OF_THE_GUEST or not facts.state_before or facts.left_busy:
+        return None
+    now = sight.look(context.pve)
+    if now.moved or run_result.outcome is Outcome.TARGET_UNKNOWN:
+        return StepEnd.MOVED
+    is_unreachable = run_result.outcome in UNREACHABLE
+    if now.busy and (is_unreachable or now.is_stopped):
+        return StepEnd.LOCKED
+    if run_result.outcome is Outcome.NO_PROXMOX or (now.no_answer and is_unreachable):
+        return StepEnd.NODE_NOT_READY
+    if facts.was_stopped and context.plan.start_stopped:  # the job could not start it, and another would not either
+        return None
+    # A container that was restarted runs again by now.
+    if now.is_stopped or run_result.outcome in (Outcome.TARGET_STOPPED, Outcome.TARGET_LOST):
+        return StepEnd.NOT_RUNNING
+    return None
+
+
+def of_failure(failure: RunResult) -> StepEnd:
+    """Return the end of a change after which a hook, a probe or another check has failed."""
+    if failure.end is not None:
+        return failure.end
+    if failure.outcome in (Outcome.UNHEALTHY, Outcome.HOOK_FAILED):
+        return StepEnd.UNHEALTHY
+    return StepEnd.FAILED  # a cancellation, or trouble on the node, says nothing about the target
+
+
+def of_stop(context: JobContext, run_result: RunResult) -> StepEnd | None:
+    """Return the end of a script in which dpkg has failed for a package; None for any other script."""
+    if run_result.outcome is not Outcome.SCRIPT_FAILED or run_result.done is None:
+        return None
+    notes = note.read(run_result.done.stdout)
+    if not notes.failed:
+        return None
+    if not notes.leaves_half_installed:
+        return StepEnd.INSTALLATION_REPAIRED
+    if rollback.possible(context) and _would_discard_little(context):
+        return StepEnd.INSTALLATION_STOPPED
+    return StepEnd.INSTALLATION_STOPPED_LATE
+
+
+def _would_discard_little(context: JobContext) -> bool:
+    facts = context.journal.facts
+    if facts.was_stopped:  # it has run for this job only
+        return True
+    if facts.protection is None or not facts.protection.made_at:
+        return False
+    age = context.now() - clock.parse_stamp(facts.protection.made_at)
+    return abs(age.total_seconds()) <= LITTLE_DISCARDED  # a clock that was set back makes the age unknown
+
+
+def of_rollback(context: JobContext, *, has_succeeded: bool) -> StepEnd:
+    """Return the end of a job that has tried a rollback; the rollback may have noted a more exact one."""
+    noted = step_end.named(context.journal.facts.end)
+    if noted is not None and noted in _AFTER_ROLLBACK:
+        return noted
+    return StepEnd.ROLLED_BACK if has_succeeded else StepEnd.ROLLBACK_FAILED
+
+
+def of_health_check(context: JobContext) -> StepEnd | None:
+    """Return the end of a check of an earlier patch, whatever its dry run has met after the probes.
+
+    None if only probes of the order fail: the control plane knows which of them failed before the patch too.
+    """
+    if context.journal.facts.out_of_sight:
+        return StepEnd.OUT_OF_SIGHT
+    watch = result.watch(context)
+    if watch is not None and watch.result == "broken":
+        return StepEnd.UNHEALTHY
+    if probe.newly_unhealthy(context, context.probes):
+        return None
+    if watch is not None and watch.result != "healthy":
+        return StepEnd.FAILED
+    return StepEnd.DONE
