@@ -1,4 +1,8 @@
-"""All differences between a look and the one before the patch, each with its weight."""
+"""Compare one look with the look before the patch, and give each difference a weight and a patience.
+
+For example, a public port that is now open only on loopback is ``firm`` evidence after 90 seconds. ``judgement.py``
+keeps the time, and ``finding.py`` explains the weights.
+"""
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
@@ -44,142 +48,245 @@ _RETIRED = frozenset(
 
 
 def find(course: Course, now: Look, unsteady: Collection[tuple[str, str]]) -> list[Finding]:
-    """Return the findings of a look; ``unsteady`` has the kind and name of what comes and goes by itself."""
+    """Return the findings of a look; the reason of a watch names them in this order.
+
+    ``unsteady`` has the kind and name of what comes and goes by itself, such as ``("port", "tcp/8200")``; it is not
+    compared.
+    """
     before = course.before.served
     new = [item for item in now.served.items if before.knows(item) and not before.find(item.kind, item.name)]
+    steady = [item for item in before.items if item.works and (item.kind, item.name) not in unsteady]
+    # A new container is never the successor of a service.
     services = Services(course, now, [item for item in new if not item.name.startswith(CONTAINER)])
     containers = Containers(services)
-    steady = [item for item in before.items if item.works and (item.kind, item.name) not in unsteady]
-    judges = ((item, containers if item.name.startswith(CONTAINER) else services) for item in steady)
-    found = [one for item, judge in judges if item.kind == "service" and (one := judge.of(item))]
-    # What a service took along is told with that service.
-    explained = {one.unit for one in found if one.change.how != "replaced" and not _is_up(one, now)}
-    explained |= {name for kind, name in unsteady if kind == "service"}
-    changes = [
-        change
-        for item in steady
-        if item.kind != "service" and (change := profile.change_of(item, before.items, now.served, new))
-    ]
-    gone = [change.item for change in changes if change.how == "gone" and change.item.unit in explained]
-    found = [_with_parts(one, gone) for one in found]
-    answers = [*_pages(course.before, now)]
-    listeners = _Listeners(services, is_proved=bool(now.pages) and not answers)
-    found += [listeners.weigh(change) for change in changes if change.item not in gone]
-    arrived = [item for item in new if (item.kind, item.name) not in unsteady]
-    found += [one for item in arrived if item.kind == "service" and (one := services.arrival(item))]
-    found += [
-        Finding(change, "note") for item in arrived if item.kind == "cluster" and (change := profile.arrival(item))
-    ]
+    of_pages = list(_of_pages(course.before, now))
+    listeners = _Listeners(services, do_pages_work=bool(now.pages) and not of_pages)
+
+    found = _of_services(steady, services, containers)
+    changes = _changes_beside_services(steady, course.before, now, new)
+    # The closed port of a failed service is no finding of its own, but a part of the service's.
+    down = _services_not_up(found, now, unsteady)
+    taken_along = [change.item for change in changes if change.how == "gone" and change.item.unit in down]
+    found = [_with_parts(finding, taken_along) for finding in found]
+    found += [listeners.weigh(change) for change in changes if change.item not in taken_along]
+
+    found += _of_arrivals([item for item in new if (item.kind, item.name) not in unsteady], services)
     found += [Finding(change, "note") for change in profile.uncompared(before, now.served)]
-    named = {one.change.item.name for one in found if one.change.lost}
-    found += [one for one in (*services.others(), *containers.others()) if one.change.item.name not in named]
-    answers += [*differences.of_answers(course.before, now), *differences.of_plugins(course.before, now)]
-    found += answers
-    # What only hints at trouble is told of a service of which nothing else is known.
-    for hint in (*signs.find(course, now), *services.complaints(), *signs.complaints(course, now)):
-        is_known = any(one.unit == hint.unit and one.weight != "note" for one in found)
-        if (hint.weight == "firm" or not is_known) and (hint.change.item.kind, hint.change.item.name) not in unsteady:
-            found.append(hint)
+    # That a service would not start again is no news if it is lost already.
+    lost = {finding.change.item.name for finding in found if finding.change.lost}
+    for finding in (*services.others(), *containers.others()):
+        if finding.change.item.name not in lost:
+            found.append(finding)
+    found += of_pages
+    found += differences.of_answers(course.before, now)
+    found += differences.of_plugins(course.before, now)
+    return _with_signs(found, services, unsteady)
+
+
+def _of_services(steady: list[Item], services: Services, containers: Containers) -> list[Finding]:
+    """Return what has become of the services and containers that worked before the patch."""
+    found = []
+    for item in steady:
+        if item.kind != "service":
+            continue
+        finding = containers.of(item) if item.name.startswith(CONTAINER) else services.of(item)
+        if finding is not None:
+            found.append(finding)
     return found
+
+
+def _changes_beside_services(steady: list[Item], before: Look, now: Look, new: list[Item]) -> list[Change]:
+    """Return how the ports, sockets, database clusters and timers of before the patch have changed."""
+    changes = []
+    for item in steady:
+        if item.kind == "service":
+            continue
+        change = profile.change_of(item, before.served.items, now.served, new)
+        if change is not None:
+            changes.append(change)
+    return changes
+
+
+def _services_not_up(found: list[Finding], now: Look, unsteady: Collection[tuple[str, str]]) -> set[str]:
+    """Return the services whose listeners cannot be expected: they are down, crash, or come and go by themselves."""
+    names = {name for kind, name in unsteady if kind == "service"}
+    for finding in found:
+        # The successor of a service that was replaced has to open its ports.
+        if finding.change.how != "replaced" and not _is_up(finding, now):
+            names.add(finding.unit)
+    return names
 
 
 def _is_up(finding: Finding, now: Look) -> bool:
     """Return whether the service of a finding is up for good, so that its listeners should be there."""
     unit = now.find(finding.unit)
-    is_restarting = finding.change.how == "crashing" or (unit is not None and unit.restarts >= 2)
-    return unit is not None and now.has_systemd and unit.is_up and not is_restarting
+    if unit is None or not now.has_systemd:  # only systemd tells whether a service is up
+        return False
+    is_restarting = finding.change.how == "crashing" or unit.restarts >= 2
+    return unit.is_up and not is_restarting
 
 
-def _with_parts(finding: Finding, gone: list[Item]) -> Finding:
-    parts = tuple(item for item in gone if item.unit == finding.unit and finding.change.lost)
+def _with_parts(finding: Finding, taken_along: list[Item]) -> Finding:
+    """Return the finding about a lost service with the ports and sockets that went with it."""
+    parts: tuple[Item, ...] = ()
+    if finding.change.lost:
+        parts = tuple(item for item in taken_along if item.unit == finding.unit)
     return replace(finding, change=replace(finding.change, parts=parts))
 
 
-def _pages(before: Look, now: Look) -> Iterator[Finding]:
-    still = {page.port.name for page in pages.choose(now)}
+def _of_arrivals(arrived: list[Item], services: Services) -> list[Finding]:
+    """Return the findings about what is new: a service that has failed, and a note for a new database cluster."""
+    failures = [services.arrival(item) for item in arrived if item.kind == "service"]
+    clusters = [profile.arrival(item) for item in arrived if item.kind == "cluster"]
+    found = [finding for finding in failures if finding is not None]
+    return found + [Finding(change, "note") for change in clusters if change is not None]
+
+
+def _with_signs(findings: list[Finding], services: Services, unsteady: Collection[tuple[str, str]]) -> list[Finding]:
+    """Add the signs of trouble; a weak one, such as new log errors, only if its service has no other finding."""
+    found = list(findings)
+    course = services.course
+    for sign in (*signs.find(course, services.now), *services.complaints(), *signs.complaints(course, services.now)):
+        item = sign.change.item
+        if (item.kind, item.name) in unsteady:
+            continue
+        has_other_finding = any(finding.unit == sign.unit and finding.weight != "note" for finding in found)
+        if sign.weight == "firm" or not has_other_finding:
+            found.append(sign)
+    return found
+
+
+def _of_pages(before: Look, now: Look) -> Iterator[Finding]:
+    """Yield the pages that answer worse than before the patch, such as with status 502 in place of 200."""
+    web_ports = {page.port.name for page in pages.choose(now)}
     for page in pages.choose(before):
-        old, state = before.pages.get(page.url), now.pages.get(page.url)
-        if state is None and pages.serves(old) and page.port.name in still:
+        old = before.pages.get(page.url)
+        state = now.pages.get(page.url)
+        if state is None and pages.serves(old) and page.port.name in web_ports:
             yield unknown(Item("page", page.url, "", unit=page.port.unit), "can no longer be asked", WRONG)
-        port = now.served.find("port", page.port.name)
-        if old is None or state is None or port is None or not (how := pages.worsening(old, state)):
+        # A closed port is a finding of its own.
+        if old is None or state is None or now.served.find("port", page.port.name) is None:
+            continue
+        how = pages.worsening(old, state)
+        if not how:
             continue
         # The machine behind a proxy may be patched at the same time, and a rollback of the proxy would not fix it.
-        is_relayed = page.port.program in pages.PROXIES or "remote" in before.web
-        if _has_new_image(page.port.unit, before, now):
-            is_relayed = state.startswith(("502", "504"))
+        is_relayed = _may_be_relayed(page, state, before, now)
         weight: Weight = "firm" if how == "down" and not is_relayed else "weak"
+        # Status 503 is how an application says that it is in maintenance, as during its migration.
+        patience = SILENT if how == "unavailable" or is_relayed else WRONG
         item = Item("page", page.url, old, page.port.program, page.port.unit)
-        predicate = f"gave {pages.describe(old)} and now gives {pages.describe(state)}"
-        yield loss(item, "changed", predicate, weight, SILENT if how == "unavailable" or is_relayed else WRONG)
+        yield loss(
+            item, "changed", f"gave {pages.describe(old)} and now gives {pages.describe(state)}", weight, patience
+        )
+
+
+def _may_be_relayed(page: pages.Page, state: str, before: Look, now: Look) -> bool:
+    """Return whether the bad answer of a page may come from another machine."""
+    # Docker's proxy hides what runs in a container. With a new image, only a gateway's error points elsewhere.
+    if _has_new_image(page.port.unit, before, now):
+        return state.startswith(("502", "504"))
+    return page.port.program in pages.PROXIES or "remote" in before.web
 
 
 def _has_new_image(name: str, before: Look, now: Look) -> bool:
-    old, present = before.containers.get(name), now.containers.get(name)
+    old = before.containers.get(name)
+    present = now.containers.get(name)
     return old is not None and present is not None and old.image_id != present.image_id
 
 
 @dataclass(frozen=True)
 class _Listeners:
-    """Weighs the changes of ports, sockets, clusters and timers."""
+    """Weighs the changes of ports, sockets, database clusters and timers."""
 
     services: Services
     #: Whether the target has pages, and all of them answer as before.
-    is_proved: bool
+    do_pages_work: bool
 
     def weigh(self, change: Change) -> Finding:
-        finding, item, course = self._weigh(change), change.item, self.services.course
-        is_closed = change.how == "gone" and finding.weight != "note" and self._was_restarted(item.unit)
-        if is_closed and item.name in _RETIRED:
-            return note(item, "gone", "is closed, since Dovecot 2.4 no longer has it")
-        if not is_closed or not drawn_ports.may_be_drawn(item, course.before, self.services.now):
+        """Return the finding about a change; a listener that a restarted service has closed on purpose is no loss."""
+        finding = self._weigh(change)
+        item = change.item
+        if change.how != "gone" or finding.weight == "note" or not self._was_restarted(item.unit):
             return finding
-        if item.unit in course.ports.drawing:
-            return note(item, "replaced", "is closed, since its service draws a new port at each start")
-        is_untested = item.unit not in course.ports.restarted and int(item.name[4:]) >= drawn_ports.UNUSUAL
-        return replace(finding, weight="weak" if is_untested else finding.weight, may_be_drawn=True)
+        if item.name in _RETIRED:
+            return note(item, "gone", "is closed, since Dovecot 2.4 no longer has it")
+        if drawn_ports.may_be_drawn(item, self.services.before, self.services.now):
+            return self._of_drawn_port(item, finding)
+        return finding
+
+    def _of_drawn_port(self, port: Item, finding: Finding) -> Finding:
+        """Return the finding about a closed port whose service has opened another, perhaps one drawn at random."""
+        ports = self.services.course.ports
+        if port.unit in ports.drawing:
+            return note(port, "replaced", "is closed, since its service draws a new port at each start")
+        finding = replace(finding, may_be_drawn=True)
+        # A high port is more often drawn than chosen, so it rolls nothing back until a restart has shown that it stays.
+        number = int(port.name.removeprefix("tcp/"))
+        if port.unit not in ports.restarted and number >= drawn_ports.UNUSUAL:
+            return replace(finding, weight="weak")
+        return finding
 
     def _weigh(self, change: Change) -> Finding:
-        item, before = change.item, self.services.before
+        item = change.item
         if not change.lost:
             return Finding(change, "note")
         if item.kind == "timer":
             return Finding(change, "weak", ONCE_MORE)
-        is_public = item.name.startswith("tcp/") and not item.on_loopback
-        is_essential = item.kind == "cluster" or item.name.startswith("tcp/")
-        if not before.has_systemd:
-            return Finding(change, "firm" if is_essential else "weak", WRONG)
+        # UDP ports and Unix sockets also come and go in a sound service, so their loss is only weak evidence.
+        is_tcp = item.name.startswith("tcp/")
+        weight: Weight = "firm" if is_tcp or item.kind == "cluster" else "weak"
+        if not self.services.before.has_systemd:  # nothing tells whose listener it was
+            return Finding(change, weight, WRONG)
         if item.unit in _RUNNERS and item.program not in ("", "systemd"):
-            if self.services.booted:
-                return Finding(change, "weak", WRONG)
-            return note(item, "gone", "is closed; it belonged to a job or a login")
+            return self._of_job_or_login(change)
         if item.unit and not self._was_restarted(item.unit):
-            return Finding(change, "weak", RETRYING)  # it may open and close that by itself
-        if self._has_moved(item) and not is_public and change.how == "gone":
-            if self.is_proved:
-                return note(item, "replaced", change.predicate)
-            return Finding(change, "weak", WRONG)
-        if change.how == "loopback" or (is_public and self._has_moved(item)):
+            return Finding(change, "weak", RETRYING)  # the same process as before may open and close it by itself
+        is_public = is_tcp and not item.on_loopback
+        has_moved = self._has_moved(item)
+        if has_moved and not is_public and change.how == "gone":
+            return self._of_moved_local_listener(change)
+        if change.how == "loopback" or (is_public and has_moved):  # other machines no longer find it
             return Finding(change, "firm", WRONG)
-        return self._silent(change, "firm" if is_essential else "weak")
+        return self._of_unopened_listener(change, weight)
 
-    def _silent(self, change: Change, weight: Weight) -> Finding:
+    def _of_job_or_login(self, change: Change) -> Finding:
+        """Return the finding about the listener of a program that cron or a user had started."""
+        if self.services.booted:  # the reboot has ended it, and nothing starts it again
+            return Finding(change, "weak", WRONG)
+        return note(change.item, "gone", "is closed; it belonged to a job or a login")
+
+    def _of_moved_local_listener(self, change: Change) -> Finding:
+        """Return the finding about a local listener with a new name, such as PHP's socket with the version in it."""
+        if self.do_pages_work:  # so its clients have followed it
+            return note(change.item, "replaced", change.predicate)
+        return Finding(change, "weak", WRONG)
+
+    def _of_unopened_listener(self, change: Change, weight: Weight) -> Finding:
         """Return the finding about a listener that a restarted service has not opened again."""
-        item, now = change.item, self.services.now
-        if any(other.unit == item.unit and other.kind in _LISTENERS for other in now.served.items) or not item.unit:
-            return Finding(change, weight, RETRYING if weight == "firm" else WRONG, explains=True)
-        unit = now.find(item.unit)
+        name = change.item.unit
+        now = self.services.now
+        # A service that listens elsewhere has come far in its start, so it gets less time than a silent one.
+        listens_elsewhere = any(other.unit == name and other.kind in _LISTENERS for other in now.served.items)
+        if listens_elsewhere or not name:
+            patience = RETRYING if weight == "firm" else WRONG
+            return Finding(change, weight, patience, explains=True)
+        unit = now.find(name)
         # Without its CPU time, nothing tells a service that hangs from one that works on its start.
-        weight = weight if unit is not None and unit.cpu_seconds is not None else "weak"
-        return Finding(change, weight, max(SILENT, unit.start_timeout if unit else 0), explains=True)
+        if unit is None or unit.cpu_seconds is None:
+            weight = "weak"
+        start_timeout = unit.start_timeout if unit else 0
+        return Finding(change, weight, max(SILENT, start_timeout), explains=True)
 
     def _was_restarted(self, name: str) -> bool:
-        now, course = self.services.now, self.services.course
+        """Return whether a service has another main process than before the patch, or may have."""
+        now = self.services.now
         units = [now.find(name)]
-        if name.startswith("supervisor"):
+        if name.startswith("supervisor"):  # the listeners of its programs are listed as its own
             units += [unit for unit in now.units.values() if unit.name.startswith(SUPERVISED)]
-        return any(unit is None or not unit.pid or course.is_new(unit, now) for unit in units)
+        return any(unit is None or not unit.pid or self.services.course.is_new(unit, now) for unit in units)
 
     def _has_moved(self, item: Item) -> bool:
-        others = (other for other in self.services.new if other.kind in _LISTENERS)
-        return any(profile.same_owner(item, other) for other in others)
+        """Return whether the owner of a listener has opened another that it did not have before the patch."""
+        opened = [other for other in self.services.new if other.kind in _LISTENERS]
+        return any(profile.same_owner(item, other) for other in opened)

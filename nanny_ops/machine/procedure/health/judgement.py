@@ -1,6 +1,11 @@
-"""Decide from successive looks whether a target is healthy; this module runs nothing and reads no clock."""
+"""Decide from successive looks whether a target is healthy; this module runs nothing and reads no clock.
 
-from collections.abc import Collection
+A look is one reading of the target, and a watch is a series of looks. ``difference.find`` turns each look into
+findings, such as "nginx.service has failed". A finding counts only once it has lasted for its patience, since a good
+update also takes services down for a while.
+"""
+
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.diagnosis import profile
@@ -11,14 +16,25 @@ from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding
 from nanny_ops.machine.procedure.health.look import Look
 
-#: Seconds for which a service that was restarted must stay up, and all must stay well after the last finding.
-STEADY, SETTLED = 45, 15
-#: Seconds after which a watch ends whatever it has seen, and for which a target may be unreadable.
-LIMIT, UNREADABLE = 900, 120
-#: Seconds for which a reboot waits for jobs in progress; after them it is left for later.
+#: Seconds for which a service that was restarted must stay up.
+STEADY = 45
+#: Seconds for which all must stay well after the last finding has gone.
+SETTLED = 15
+#: Seconds after which a watch ends, whatever it has seen.
+LIMIT = 900
+#: Seconds for which a target may be unreadable.
+UNREADABLE = 120
+#: Seconds for which a reboot waits for jobs in progress, such as a backup; after them the reboot is left for later.
 JOBS = 300
 #: Shortest and longest pause between two looks in seconds; systemd counts the crashes in between.
-MIN_PAUSE, MAX_PAUSE = 4, 25
+MIN_PAUSE = 4
+MAX_PAUSE = 25
+
+
+def any_service(name: str, look: Look) -> bool:
+    """Allow the start of every service that ran before; the default of :attr:`Judgement.allows_start`."""
+    del name, look
+    return True
 
 
 @dataclass
@@ -26,157 +42,263 @@ class Judgement:
     """The state of one watch; ``result`` is empty until it has ended."""
 
     course: Course
+    #: When the watch began, by the node's monotonic clock, as are all times here.
     began: float
+    #: The kind and name of what comes and goes by itself on this target, such as ``("port", "tcp/8200")``.
     unsteady: Collection[tuple[str, str]] = ()
-    #: Whether a reboot and a further watch follow, and whether the old versions run again.
+    #: Whether a reboot and a further watch follow, so that this one need not see services stay up.
     reboot_follows: bool = False
+    #: Whether the target was rolled back, so that the old versions run again.
     is_rolled_back: bool = False
     #: Whether the target is a clone without a network.
     is_clone: bool = False
+    #: Says whether the watch may start or restart a service, given its name and the present look.
+    allows_start: Callable[[str, Look], bool] = any_service
+    #: Those of the last look. Once the watch has ended, the findings that ended it come first.
     findings: list[Finding] = field(default_factory=list)
+    #: healthy, degraded, broken or unknown, as in ``Watch``.
     result: str = ""
     reason: str = ""
     #: Seconds until the next look is worth its cost.
     pause: float = MIN_PAUSE
+    #: Since when each open finding has lasted, by its key.
     _since: dict[tuple[str, str, str], float] = field(default_factory=dict)
+    #: When a finding was last waited for.
     _troubled_at: float | None = None
+    #: Since when all looks have failed; None if the last one was read.
     _unread_since: float | None = None
 
     @property
     def changes(self) -> list[Change]:
         """Return the differences of the last look, losses first."""
-        return sorted((one.change for one in self.findings), key=lambda change: not change.lost)
+        changes = [finding.change for finding in self.findings]
+        return sorted(changes, key=lambda change: not change.lost)
 
     @property
     def is_quiet(self) -> bool:
-        """Return whether all is back, and only has to stay so."""
+        """Return whether all services are back, and the watch only waits to see them stay up."""
         return not self.result and self._unread_since is None and not self._open()
 
     @property
     def jobs(self) -> list[str]:
-        """Return the jobs in progress that the reboot would cut off."""
-        units = self.course.last.units if self.course.last and self.reboot_follows else {}
-        return [name for name, unit in units.items() if unit.is_at_work]
+        """Return the jobs in progress that the reboot would cut off, such as ``backup.service``."""
+        if not self.reboot_follows or self.course.last is None:
+            return []
+        return [name for name, unit in self.course.last.units.items() if unit.is_at_work]
 
     def to_start(self) -> list[str]:
-        """Return the services to start once more; what they need has come up by now."""
-        if any(one.weight == "starting" for one in self.findings):
+        """Return the services that are down, and that the watch has not yet tried to start."""
+        # An application would only fail again while its database is still starting.
+        if any(finding.weight == "starting" for finding in self.findings):
             return []
-        return [one.unit for one in self.findings if one.startable and one.unit not in self.course.started]
+        return [finding.unit for finding in self.findings if self._awaits_start(finding)]
 
     def to_restart(self) -> list[str]:
         """Return the services whose port has moved; a restart shows whether they draw a new one at each start."""
-        units = (one.unit for one in self.findings if one.may_be_drawn)
-        return [name for name in dict.fromkeys(units) if name not in self.course.ports.restarted]
+        names: list[str] = []
+        for finding in self.findings:
+            is_tried = finding.unit in self.course.ports.restarted or finding.unit in names
+            if finding.may_be_drawn and not is_tried and self._is_start_allowed(finding.unit):
+                names.append(finding.unit)
+        return names
 
     def see(self, look: Look, at: float, *, may_start: bool = False) -> None:
-        """Take a look into account."""
+        """Judge a further look: end the watch, or set the pause until the next one.
+
+        Each finding that is no mere note is either *due*, once it has lasted for its patience, or still *waited for*.
+        The first row that fits decides:
+
+        ====================  ===============  =======================  ==============================================
+        due                   waited for       time                     the watch
+        ====================  ===============  =======================  ==============================================
+        a firm finding        any              any                      ends ``broken``
+        no firm one           some             within :data:`LIMIT`     goes on
+        no firm one           some             over                     ends ``degraded`` with a loss, or ``unknown``
+        no firm one           none             within, not yet steady   goes on
+        a weak finding        none             steady, or over          ends ``degraded``
+        only unchecked ones   none             steady, or over          ends ``unknown``
+        none                  none             steady, or over          ends ``healthy``
+        ====================  ===============  =======================  ==============================================
+
+        It is steady once each restarted service has stayed up long enough. With ``may_start``, the caller will start
+        the services of :meth:`to_start`, so their patience begins only after that.
+        """
         self._unread_since = None
         self.course.add(look, at)
         self.findings = difference.find(self.course, look, self.unsteady)
         if self.is_rolled_back or self.is_clone:
-            self.findings = [_without_doubts(one) for one in self.findings]
-        open_ = self._open()
-        self._since = {one.key: self._since.get(one.key, at) for one in open_}
-        for one in open_:
-            if self._is_excused(one, at) or (may_start and one.startable and one.unit not in self.course.started):
-                self._since[one.key] = at
-        due = [one for one in open_ if self._left(one, at) <= 0]
-        waits = [self._left(one, at) for one in open_ if one not in due]
-        if waits:
+            self.findings = [_as_note_if_harmless(finding) for finding in self.findings]
+        self._update_timers(at, may_start=may_start)
+
+        due = [finding for finding in self._open() if self._patience_left(finding, at) <= 0]
+        waited_for = [finding for finding in self._open() if finding not in due]
+        firm = [finding for finding in due if finding.weight == "firm"]
+        is_over = at - self.began >= LIMIT
+        if waited_for:
             self._troubled_at = at
-        if firm := [one for one in due if one.weight == "firm"]:
-            self._end("broken", [*firm, *(one for one in open_ if one.change.lost and one not in firm)])
-        elif not waits and (left := self._unsteady_for(at)) > 0 and at - self.began < LIMIT:
-            self.pause = min(max(left, 1), MAX_PAUSE)
-        elif not waits:
-            self._end(_result_of(due), due)
-        elif at - self.began >= LIMIT:
-            self._end_in_doubt(open_)
+
+        if firm:
+            self._end_broken(firm)
+        elif waited_for and not is_over:
+            self.pause = self._pause_for(waited_for, at)
+        elif waited_for:
+            self._end_in_doubt()
+        elif not is_over and (seconds := self._seconds_until_steady(at)) > 0:
+            self.pause = min(max(seconds, 1), MAX_PAUSE)
         else:
-            self.pause = min(max((at - self.began) / 4, MIN_PAUSE), max(min(waits), MIN_PAUSE), MAX_PAUSE / 2)
+            self._end(_result_of(due), due)
 
     def miss(self, why: str, at: float, *, stopped: bool) -> None:
         """Take into account that a look has failed; ``stopped`` if the guest does not run any more."""
-        since = self._unread_since = at if self._unread_since is None else self._unread_since
+        if self._unread_since is None:
+            self._unread_since = at
         self.pause = MAX_PAUSE / 2
-        if at - since >= UNREADABLE or at - self.began >= LIMIT:
-            self.findings, self.result = [], "broken" if stopped else "unknown"
-            self.reason = "The guest has stopped." if stopped else f"Its services cannot be read. {why}"[:1000]
+        if at - self._unread_since < UNREADABLE and at - self.began < LIMIT:
+            return
+        self.findings = []  # those of an earlier look may be over by now
+        if stopped:
+            self.result = "broken"
+            self.reason = "The guest has stopped."
+        else:
+            self.give_up(f"Its services cannot be read. {why}")
 
     def give_up(self, why: str) -> None:
-        """End without a look, since there is nothing to compare it with."""
-        self.result, self.reason = "unknown", why[:1000]
+        """End as unknown, since there is nothing to compare."""
+        self.result = "unknown"
+        self.reason = why[:1000]
 
     def _open(self) -> list[Finding]:
-        return [one for one in self.findings if one.weight != "note"]
+        """Return the findings that may count against the target: all but the notes."""
+        return [finding for finding in self.findings if finding.weight != "note"]
 
-    def _left(self, finding: Finding, at: float) -> float:
-        return LIMIT if finding.weight == "starting" else self._since[finding.key] + finding.patience - at
+    def _awaits_start(self, finding: Finding) -> bool:
+        """Return whether a finding is about a service that may be started, which is tried only once."""
+        return finding.startable and finding.unit not in self.course.started and self._is_start_allowed(finding.unit)
+
+    def _is_start_allowed(self, name: str) -> bool:
+        return self.course.last is not None and self.allows_start(name, self.course.last)
+
+    def _update_timers(self, at: float, *, may_start: bool) -> None:
+        """Record since when each open finding has lasted; one that went away and came back begins anew."""
+        self._since = {finding.key: self._since.get(finding.key, at) for finding in self._open()}
+        for finding in self._open():
+            if self._is_excused(finding, at) or (may_start and self._awaits_start(finding)):
+                self._since[finding.key] = at
+
+    def _patience_left(self, finding: Finding, at: float) -> float:
+        """Return the seconds until a finding is due; a service that is still starting never is."""
+        if finding.weight == "starting":
+            return LIMIT
+        return self._since[finding.key] + finding.patience - at
 
     def _is_excused(self, finding: Finding, at: float) -> bool:
-        """Return whether something is still starting that would explain a finding, whose time then begins anew."""
+        """Return whether something that is still starting would explain a finding.
+
+        A page that answers 502 is excused while the application behind it loads, for example.
+        """
+        # A service that has failed, or a broken configuration, does not mend by waiting.
         if finding.patience <= ONCE_MORE:
             return False
-        serving = {item.unit for item in self.course.before.served.items if item.kind in ("port", "socket")}
-        if self.course.busy & ({finding.unit} if finding.explains else serving):
+        if self._is_a_server_busy(finding):
             return True
-        # Two listeners that are missing must not wait for each other.
-        return any(
-            one.weight == "starting" or (not finding.explains and self._left(one, at) > 0)
-            for one in self._open()
-            if one.explains and one is not finding
-        )
+        for other in self._open():
+            if other is finding or not other.explains:
+                continue
+            if other.weight == "starting":
+                return True
+            # A missing listener excuses a failing page, but two missing listeners must not wait for each other.
+            if not finding.explains and self._patience_left(other, at) > 0:
+                return True
+        return False
 
-    def _unsteady_for(self, at: float) -> float:
-        """Return the seconds until each restarted service has stayed up long enough, or the wait for jobs is over."""
-        course, ends = self.course, [self.began + JOBS if self.jobs else at]
-        steady = 0 if self.is_rolled_back or (self.reboot_follows and not self.jobs) else STEADY
-        excused = {one.unit for one in self.findings if one.change.how in ("changed", "crashing")}
-        for name, since in course.up_since.items():
-            if name.startswith(CONTAINER) and course.before.served.find("service", name) is None:
-                continue  # a job, or one that was down or crashing before
-            # A look reads the profile a moment before the units, and may catch a service between two starts.
-            items = (look.served.find("service", name) for look in (course.before, course.last) if look)
-            if any(item and item.state == "running" for item in items) and not (
-                name in excused and course.restarts[name]
-            ):
-                ends.append(since + max(steady, 2 * course.longest_life.get(name, 0)))
+    def _is_a_server_busy(self, finding: Finding) -> bool:
+        """Return whether a restarted service that could cause a finding uses the CPU, as while it migrates its data."""
+        if finding.explains:  # such as a missing listener, which only its own service can open
+            return finding.unit in self.course.busy
+        servers = {item.unit for item in self.course.before.served.items if item.kind in ("port", "socket")}
+        return not servers.isdisjoint(self.course.busy)
+
+    def _pause_for(self, waited_for: list[Finding], at: float) -> float:
+        """Return the pause while findings are waited for: it grows with the watch, and ends when the first is due."""
+        grown = (at - self.began) / 4
+        until_due = min(self._patience_left(finding, at) for finding in waited_for)
+        return max(MIN_PAUSE, min(grown, until_due, MAX_PAUSE / 2))
+
+    def _seconds_until_steady(self, at: float) -> float:
+        """Return the seconds until each restarted service has stayed up long enough, and the wait for jobs is over."""
+        steady = STEADY
+        # The old versions have proven themselves, and after a reboot a further watch sees the new ones stay up. A job
+        # in progress may call that reboot off.
+        if self.is_rolled_back or (self.reboot_follows and not self.jobs):
+            steady = 0
+        ends = [self.began + JOBS if self.jobs else at]
+        for name, since in self.course.up_since.items():
+            if self._must_stay_up(name):
+                # One that crashes every 40 seconds has shown nothing by 45 seconds of life.
+                longest_life = self.course.longest_life.get(name, 0)
+                ends.append(since + max(steady, 2 * longest_life))
         if self._troubled_at is not None and not self._open():
             ends.append(self._troubled_at + min(SETTLED, steady))
         return max(ends) - at
 
-    def _end(self, result: str, findings: list[Finding]) -> None:
-        self.result = result
-        self.reason = f"{profile.listed([one.change.text for one in findings], '; ')}."[:2000] if findings else ""
-        self.findings = [*findings, *(one for one in self.findings if one not in findings)]
+    def _must_stay_up(self, name: str) -> bool:
+        """Return whether the watch waits for a restarted service or container to stay up."""
+        course = self.course
+        old = course.before.served.find("service", name)
+        if name.startswith(CONTAINER) and old is None:
+            return False  # a job, or a container that was down or crashing before
+        has_finding = any(one.unit == name and one.change.how in ("changed", "crashing") for one in self.findings)
+        if has_finding and course.restarts[name]:
+            return False  # its restarts are known already, and it would never stay up
+        # Either look will do: a look reads the profile a moment before the units, and may catch it between two starts.
+        present = course.last.served.find("service", name) if course.last else None
+        return any(item is not None and item.state == "running" for item in (old, present))
 
-    def _end_in_doubt(self, open_: list[Finding]) -> None:
+    def _end(self, result: str, causes: list[Finding]) -> None:
+        """End the watch; its reason names the ``causes``, and they go to the front of the findings."""
+        self.result = result
+        self.reason = ""
+        if causes:
+            texts = [finding.change.text for finding in causes]
+            self.reason = f"{profile.listed(texts, '; ')}."[:2000]
+        self.findings = [*causes, *(finding for finding in self.findings if finding not in causes)]
+
+    def _end_broken(self, firm: list[Finding]) -> None:
+        """End with firm evidence; other losses are named too, although they may not be due yet."""
+        others = [finding for finding in self._open() if finding.change.lost and finding not in firm]
+        self._end("broken", [*firm, *others])
+
+    def _end_in_doubt(self) -> None:
         """End at the time limit: what may still be starting is unknown, and nothing is firm."""
-        unknown = {
-            one: replace(one, change=replace(one.change, how="unknown", lost=False)) for one in open_ if one.explains
-        }
-        self.findings = [unknown.get(one, one) for one in self.findings]
-        lost = [one for one in self.findings if one.change.lost]
-        unchecked = [one for one in open_ if one.weight == "unknown"]
-        self._end("degraded" if lost else "unknown", [*lost, *unknown.values(), *unchecked])
+        unchecked = [finding for finding in self._open() if finding.weight == "unknown"]
+        starting = {}
+        for finding in self._open():
+            if finding.explains:
+                starting[finding] = replace(finding, change=replace(finding.change, how="unknown", lost=False))
+        self.findings = [starting.get(finding, finding) for finding in self.findings]
+        lost = [finding for finding in self.findings if finding.change.lost]
+        self._end("degraded" if lost else "unknown", [*lost, *starting.values(), *unchecked])
         self.reason = f"After {LIMIT // 60} minutes: {self.reason}"
 
 
 def _result_of(due: list[Finding]) -> str:
     """Return the result of a watch without firm evidence."""
-    if any(one.weight == "weak" for one in due):
+    if any(finding.weight == "weak" for finding in due):
         return "degraded"
-    return "unknown" if due else "healthy"
+    if due:
+        return "unknown"
+    return "healthy"
 
 
-def _without_doubts(finding: Finding) -> Finding:
-    """Return a note for what says nothing against a rollback, or against the patch of a clone.
+def _as_note_if_harmless(finding: Finding) -> Finding:
+    """After a rollback, and on a clone, turn a harmless finding into a note.
 
-    That is a check which could not run before either, and what any restart may bring.
+    Harmless is a check that could not run before the patch either, and what any restart may bring: a port whose
+    clients have not come back, or one that seems to change at each start.
     """
-    was_unchecked = finding.weight == "unknown" and not finding.patience
-    is_of_restart = finding.change.how == "deserted" or (finding.may_be_drawn and finding.weight == "weak")
-    if was_unchecked or is_of_restart:
+    was_unchecked_before = finding.weight == "unknown" and not finding.patience
+    has_lost_clients = finding.change.how == "deserted"
+    seems_drawn = finding.may_be_drawn and finding.weight == "weak"
+    if was_unchecked_before or has_lost_clients or seems_drawn:
         return replace(finding, change=replace(finding.change, lost=False), weight="note")
     return finding

@@ -13,9 +13,10 @@ from nanny_ops.protocol.text.plural import counted
 
 #: Restarts during a watch that make a crash loop.
 LOOP = 3
-#: A service that was restarted twice, and last within so many seconds before the patch, was not steady then either;
-#: within the shorter time, it cannot be much worse now.
-RECENT, FLAPPING = 900, 120
+#: A service was unsteady before the patch if it had two automatic restarts, the last within so many seconds.
+RECENT = 900
+#: If its last restart was even within so many seconds, a crash loop after the patch is no worse.
+FLAPPING = 120
 #: Seconds within which a service that fails has failed to start, rather than crashed.
 START = 10
 #: Errors in the log of one look that count; as many in the hour before the patch show that they are usual.
@@ -24,7 +25,7 @@ ERRORS = 3
 
 @dataclass(frozen=True)
 class Services:
-    """One comparison."""
+    """The comparison of the services in one look with those before the patch."""
 
     course: Course
     now: Look
@@ -42,7 +43,7 @@ class Services:
         return self.now.boot != self.before.boot
 
     def of(self, item: Item) -> Finding | None:
-        """Return what has become of a service that worked before."""
+        """Return the finding about a service that worked before the patch; None if it works as it did."""
         old, unit = self.before.units.get(item.name), self.now.find(item.name)
         change = profile.change_of(item, self.before.served.items, self.now.served, self.new)
         if old is None or not (self.before.has_systemd or item.name.startswith(SUPERVISED)):
@@ -58,7 +59,7 @@ class Services:
         return self._down(item, old, unit)
 
     def heir(self, item: Item) -> Unit | None:
-        """Return the service that does the work of one under another name."""
+        """Return the successor of a service that an update has renamed, as ``php8.4-fpm`` is of ``php8.2-fpm``."""
         unit = self.now.find(item.name)
         if unit is not None and unit.name != item.name:
             return unit if unit.is_up or unit.is_on_its_way else None
@@ -71,7 +72,11 @@ class Services:
         return self.now.units.get(successor.name) if successor else None
 
     def others(self) -> Iterator[Finding]:
-        """Yield the findings about units that are no running services, and about the next start of all."""
+        """Yield the findings that :meth:`of` does not cover.
+
+        Those are failed timers, sockets and one-shot units, missing mounts, and services that would not start again,
+        for example because the test of their configuration fails now.
+        """
         for name, old in self.before.units.items():
             unit, item = self.now.find(name), Item("timer" if name.endswith(".timer") else "service", name, "")
             if unit is None or not old.is_up or not old.file_state:
@@ -95,7 +100,10 @@ class Services:
                 passed = {key: value for key, value in passed.items() if key[0] != name}
 
     def complaints(self) -> Iterator[Finding]:
-        """Yield the services that keep logging errors since something was restarted, and did not do so before."""
+        """Yield the services that write errors to the journal now, and did not in the hour before the patch.
+
+        If the patch has restarted nothing, the errors are not put down to it.
+        """
         if not self.course.up_since or not self.before.has_journal:
             return
         for name, count in self.now.errors.items():
@@ -112,7 +120,7 @@ class Services:
         return loss(item, "failed", "has failed", "weak", RETRYING if is_retrying else ONCE_MORE)
 
     def running(self, item: Item, unit: Unit) -> Finding | None:
-        """Return the finding about a service that is up or on its way."""
+        """Return the finding about a service that runs or is starting, such as a crash loop; None if it is well."""
         if finding := self._crashing(item, unit):
             return finding
         if unit.is_on_its_way and item.state == "running":
@@ -155,16 +163,19 @@ class Services:
         if not is_service and unit.active != "failed":
             return note(item, "gone", "has ended; it was started by hand, and listened on nothing")
         how, predicate = ("failed", "has failed") if unit.active == "failed" else ("gone", "no longer runs")
-        # One that ended well and listened on nothing may be a job: that is never run again, and proves little.
+        # A service that exited with 0 and listened on nothing may be a finished job. It is not started again, and its
+        # end is only weak evidence.
         is_daemon = listened or old.restarts_itself or (old.at_boot and how == "failed")
-        is_ours = self.booted and not old.at_boot
-        weight = "firm" if is_daemon and not is_ours and not self.was_unsteady(old) else "weak"
+        # A boot does not start a service that is not enabled, and a rollback would not either.
+        is_left_by_boot = self.booted and not old.at_boot
+        weight = "firm" if is_daemon and not is_left_by_boot and not self.was_unsteady(old) else "weak"
         has_crashed = how == "failed" and self.course.is_new(unit, self.now) and unit.ended - unit.started > START
         is_wanted = unit.at_boot or not old.at_boot
         may_start = is_daemon and is_wanted and not has_crashed and unit.load == "loaded"
         return loss(item, how, predicate, weight, ONCE_MORE, startable=may_start and self.before.has_systemd)
 
     def _next_start(self, item: Item, old: Unit, unit: Unit) -> Finding | None:
+        """Return the finding about a unit that is up, but that the next boot would not start."""
         if unit.load != "loaded" and old.load == "loaded" and self.before.served.find(item.kind, item.name):
             if profile.successor(item, self.before.served.items, self.now.served, self.new):
                 return None
@@ -175,6 +186,7 @@ class Services:
 
 
 def _resembles(item: Item, other: Item) -> bool:
+    """Return whether ``other`` is a working service with the same program, or with a word of the same name."""
     words = [set(name.removesuffix(".service").replace("_", "-").split("-")) for name in (item.name, other.name)]
     is_alike = bool(words[0] & words[1]) or (bool(item.program) and item.program == other.program)
     return other.kind == "service" and other.works and is_alike

@@ -1,4 +1,7 @@
-"""The findings about services that run but may not serve, from signs that need no protocol."""
+"""Find services that run but may not serve, without asking them.
+
+The signs are a suspended process, connections that nobody accepts, clients that stay away, and errors in log files.
+"""
 
 import re
 from collections.abc import Iterator
@@ -14,14 +17,14 @@ from nanny_ops.protocol.text.plural import counted
 
 #: Seconds since its last error for which a log file counts as still getting errors.
 ERRING = 30
-#: So many clients of an unknown service may have been on a visit.
+#: Up to so many clients of a service with an unknown protocol may have been connected by chance, and need not return.
 VISITORS = 2
-#: Services whose logs are full of strangers' errors.
+#: Services that log an error for each failed login from the internet.
 _OF_STRANGERS = re.compile(r"sshd?\.|fail2ban|crowdsec")
 
 
 def find(course: Course, now: Look) -> Iterator[Finding]:
-    """Yield what is worse than before the patch."""
+    """Yield the suspended services, and the open ports that accept no connections or have lost their clients."""
     if not course.before.has_signs:
         return
     yield from _stopped(course.before, now)
@@ -31,7 +34,10 @@ def find(course: Course, now: Look) -> Iterator[Finding]:
 
 
 def complaints(course: Course, now: Look) -> Iterator[Finding]:
-    """Yield the services whose own log files keep getting errors since something was restarted, and had none."""
+    """Yield the services whose files in /var/log keep getting errors, and had none before the patch.
+
+    If the patch has restarted nothing, the errors are not put down to it.
+    """
     before = course.before
     if not course.up_since or not before.has_signs:
         return
@@ -48,12 +54,13 @@ def complaints(course: Course, now: Look) -> Iterator[Finding]:
 
 
 def is_log_of(name: str, path: str) -> bool:
-    """Return whether a log file is named after a service."""
+    """Return whether a log file is named after a service, as /var/log/nginx/error.log is after ``nginx.service``."""
     stems = {re.sub(r"[^a-z].*", "", name.lower()), name.removeprefix(SUPERVISED).removesuffix(".service")}
     return any(stem in path.removeprefix("/var/log") for stem in stems if len(stem) > 2)
 
 
 def _stopped(before: Look, now: Look) -> Iterator[Finding]:
+    """Yield the services with a process that a signal such as SIGSTOP has suspended; systemd calls them running."""
     for name, pids in now.stopped.items():
         item, unit = before.served.find("service", name), now.find(name)
         if item is None or unit is None or name in before.stopped:
@@ -65,6 +72,7 @@ def _stopped(before: Look, now: Look) -> Iterator[Finding]:
 
 
 def _of_port(course: Course, now: Look, port: Item) -> Finding | None:
+    """Return the finding about an open port whose connections are not accepted, or whose clients have not returned."""
     old, present = course.before.traffic.get(port.name), now.traffic.get(port.name)
     if old is None or present is None:
         return None
