@@ -8,6 +8,7 @@ from typing import Any, Protocol, TypeVar
 
 import msgspec
 
+from nanny_ops.protocol.before_patch import BeforePatch
 from nanny_ops.protocol.drain import ClusterReading
 from nanny_ops.protocol.operation import GOOD, Kind, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
@@ -60,7 +61,11 @@ class Finding:
     #: Boot markers of a reboot's target; see :mod:`nanny_ops.machine.system.boot_marker`.
     before: str = ""
     after: str = ""
+    #: How a reboot has ended, as a value of ``StepEnd``; empty if its outcome says all.
+    end: str = ""
     report: PatchReport | None = None
+    #: As in ``JobResult``.
+    baseline: str = ""
     #: The job may still be running on another machine with the same identity.
     may_run: bool = False
     #: Results for the snapshots that were to be removed.
@@ -87,6 +92,8 @@ class Order:
     #: The claim generated before requesting the start, and the fencing token received for it; 0 means none.
     claim: str = ""
     lease: int = 0
+    #: Of a later check. It comes with each permission to start, so the spool does not keep it.
+    before_patch: BeforePatch | None = None
     #: When the spool last changed it, in seconds since the epoch.
     changed_at: float = field(default=0.0, compare=False)
 

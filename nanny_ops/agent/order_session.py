@@ -84,6 +84,7 @@ class OrderSession:
             answer = await self._request("running")
             self._keep_lease(answer)
             self._amend(answer.exclude)
+            self.order = replace(self.order, before_patch=answer.before_patch)
             expired = self._seconds and (self._now() - sent_at).total_seconds() >= self._seconds
             if not expired and not self.cancelled.is_set():
                 return

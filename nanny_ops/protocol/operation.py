@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal, Self
 from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.before_patch import BeforePatch
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 
 
@@ -326,6 +327,8 @@ class AckAnswer:
     exclude: list[str] | None = None
     #: The last decision on a release upgrade that has waited for a repair.
     repair_decision: RepairDecision | None = None
+    #: For a check that may start: what it needs of the patch that it verifies.
+    before_patch: BeforePatch | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -166,6 +166,8 @@ class ResultMetadata:
     report: PatchReport | None = None
     #: Whether the script may still be running; the target then stays locked until the script's time limit.
     may_run: bool = False
+    #: Of a guest in a cluster: its packed state before the patch, for a check on another node. The API never shows it.
+    baseline: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -68,6 +68,7 @@ class FakeControlPlane:
         self.claims: dict[str, str] = {}
         #: What an order that may begin leaves, if the answer says so.
         self.exclude: list[str] | None = None
+        self.before_patch: dict[str, Any] | None = None
         self.stream: Callable[[httpx.Request], AsyncIterator[bytes]] | None = None
         #: What carries requests instead of memory, where a part of them goes over real sockets.
         self.way: httpx.AsyncBaseTransport | None = None
@@ -149,7 +150,7 @@ class FakeControlPlane:
         status = self.operations[order_id]["status"]
         lease = {"lease": LEASE, "lease_seconds": 120} if leased and status in OPEN else {}
         told = {"id": order_id, "status": status, "proceed": status in OPEN, "exclude": exclude, **lease}
-        return httpx.Response(200, json=told)
+        return httpx.Response(200, json=told | {"before_patch": self.before_patch})
 
     def _result(self, order_id: str, request: httpx.Request, content: bytes) -> httpx.Response:
         parts = read_parts(request.headers["content-type"], content)

@@ -16,12 +16,14 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, convert_record
 from nanny_ops.agent.script import Script, Scripts, allowed
 from nanny_ops.errors import Rejected
-from nanny_ops.machine.interface.plan import HookScript, Plan
+from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
+from nanny_ops.machine.trust import carried_baseline
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import rehearsal, release_upgrade, repair_wait
 from nanny_ops.protocol.agents.policy import no_command_probes
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.before_patch import BeforePatch
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP, PatchRecord, ResultMetadata, script_argv
@@ -109,10 +111,12 @@ class Patch(JobOperation[PatchRecord]):
         return allowed(job, self._policy)
 
     def amend(self, job: Job, order: Order) -> Job:
-        """Return the job with the exclusions that the control plane sent when granting the start. Raises Refused."""
+        """Return the job with the exclusions and the baseline that came when its start was granted. Raises Refused."""
         assert isinstance(job, ScriptJob)  # noqa: S101  as prepared
         record = _record_of(order)
-        return allowed(replace(job, argv=_argv(record), images=_images(record)), self._policy)
+        plan = _with_baseline(job.plan, order.before_patch)
+        job = replace(job, argv=_argv(record), images=_images(record), plan=plan)
+        return allowed(carried_baseline.bounded(job, self._policy, self._now()), self._policy)
 
     def extra_seconds(self, record: PatchRecord) -> int:
         """Return the maximum seconds that a job may take in addition to its script."""
@@ -175,6 +179,7 @@ class Patch(JobOperation[PatchRecord]):
             claim=order.claim,
             report=finding.report,
             may_run=finding.may_run,
+            baseline=finding.baseline,
         )
 
 
@@ -233,10 +238,18 @@ def _images(record: PatchRecord) -> ImagePlan | None:
     return replace(record.images, update=update, held=held, accepted=record.accept_outside_data)
 
 
+def _with_baseline(plan: Plan | None, before_patch: BeforePatch | None) -> Plan | None:
+    """Return the plan of a later check with what the control plane has of the patch; other plans stay as they are."""
+    if plan is None or not plan.verifies or before_patch is None:
+        return plan
+    carried = CarriedBaseline(packed=before_patch.baseline) if before_patch.baseline else None
+    return replace(plan, carried=carried, after_rollback=before_patch.is_rolled_back)
+
+
 def _bare(finding: Finding, error: Rejected) -> Finding:
     lost = f" [{counted(len(finding.packages), 'package')} and the outputs were refused: {error.message[:300]}]"
     reason = finding.reason[: REASON_CAP - len(lost)] + lost
-    return replace(finding, reason=reason, packages=[], report=None, stdout_path="", stderr_path="")
+    return replace(finding, reason=reason, packages=[], report=None, baseline="", stdout_path="", stderr_path="")
 
 
 async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed: bool) -> Plan | None:

@@ -234,6 +234,11 @@ class OrderKind(Generic[Request, Result, Response]):
         del order
         return answer
 
+    def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
+        """Return the permission to start with what is too large or too private for the order's record."""
+        del tx, order
+        return answer
+
 
 #: Prefix of the reason of an order that is ready to start but must wait.
 WAITS = "It waits: "

@@ -27,6 +27,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import (
     backup_storage,
+    carried_baseline,
     cve,
     explanation,
     hold,
@@ -226,6 +227,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         spec = order.request_as(PatchSpec)
         return replace(answer, exclude=spec.excluded, repair_decision=spec.repair_decision)
 
+    def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
+        """Give a later check the state before its patch."""
+        return replace(answer, before_patch=carried_baseline.for_check(tx, order))
+
     def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
         """Emit a last line of output that has no newline, such as a prompt."""
         if order.started_at is not None:
@@ -364,6 +369,7 @@ def _spec_of(request: PatchRequest, held: Sequence[Hold]) -> PatchSpec:
         security_only=request.security_only,
         timeout_seconds=request.timeout_seconds,
         holds=list(held),
+        script_id=request.script_id,
         as_shown=request.as_shown,
         cves=request.cves,
         **{name: getattr(request, name) for name in OPTIONS},

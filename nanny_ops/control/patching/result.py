@@ -14,7 +14,17 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import caveats, cve, image, kept_back, offered, package, snapshot_update, status_update
+from nanny_ops.control.patching import (
+    carried_baseline,
+    caveats,
+    cve,
+    image,
+    kept_back,
+    offered,
+    package,
+    snapshot_update,
+    status_update,
+)
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
@@ -127,7 +137,7 @@ def _emit_steps(tx: Tx, order: StoredOrder, steps: Sequence[Step], known: dict[i
 
 
 def identity_fields(order: StoredOrder, metadata: ResultMetadata) -> bytes:
-    """Return the fields that identify a result: all except when and by whom it was sent.
+    """Return the fields that identify a result: all except its baseline, and when and by whom it was sent.
 
     Raises OperationMismatch, and Fenced if another claim holds the lease.
     """
@@ -137,7 +147,7 @@ def identity_fields(order: StoredOrder, metadata: ResultMetadata) -> bytes:
         )
     leases.check(order, metadata.lease, metadata.claim)
     fields = asdict(metadata)
-    for name in ("timestamp", "lease", "claim"):
+    for name in ("timestamp", "lease", "claim", "baseline"):
         del fields[name]
     return json.dumps(fields, sort_keys=True).encode()
 
@@ -191,7 +201,7 @@ def ingest(
     patch_store.add_changes(tx, ended, changes)
     report = None
     if body is not None:
-        patch_store.add_report(tx, ended, body)
+        patch_store.add_report(tx, ended, body, carried_baseline.to_keep(tx, ended, metadata.baseline))
         report = restored(body)
     if not ended.request_as(PatchSpec).clone_only:  # a try says nothing about its guest
         _remember(tx, ended, metadata, changes if listed else None, report, now, is_void=is_void)

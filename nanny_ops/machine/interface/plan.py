@@ -40,6 +40,16 @@ class HookScript:
 
 
 @dataclass(frozen=True, kw_only=True)
+class CarriedBaseline:
+    """A guest's state before a patch on another node, and what the policy lets a check do on its word."""
+
+    packed: str
+    #: Whether a service that is down may be started once, and whether its log may be saved as evidence.
+    may_start: bool = False
+    may_read_logs: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
 class Plan:
     """The extra steps of a job; by default there are none."""
 
@@ -61,6 +71,9 @@ class Plan:
     dry_run_probes: bool = False
     #: Of a dry run: the patch with whose state before it the probe ``services`` compares.
     verifies: str = ""
+    #: With that: its state before, if the control plane has it, and whether the guest was rolled back to that state.
+    carried: CarriedBaseline | None = None
+    after_rollback: bool = False
     #: The rule by which a reboot and a further watch follow this job, which then need not see services stay up.
     reboot: Literal["never", "if-required", "always"] = "never"
     #: Retention of this guest's nanny-ops snapshots after a successful job: maximum count, and maximum age in hours.

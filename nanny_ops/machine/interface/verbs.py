@@ -304,6 +304,8 @@ class RollbackJob:
     timeout_seconds: int
     claim: str = ""
     guest: Literal["lxc", "qemu"] = "lxc"
+    #: Whether to start the guest afterwards even if it is stopped now.
+    start: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -393,9 +395,13 @@ class JobResult:
     stdout_truncated: bool = False
     stderr_truncated: bool = False
     report: PatchReport | None = None
+    #: The packed state of a guest before its patch, for a check on another node.
+    baseline: str = ""
     #: Boot markers of a rebooted target; see :mod:`nanny_ops.machine.system.boot_marker`.
     before: str = ""
     after: str = ""
+    #: How a reboot has ended, as a value of ``StepEnd``; empty if its outcome says all.
+    end: str = ""
     #: The result for each snapshot that was to be removed.
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None

@@ -137,7 +137,7 @@ def write_result(directory: Path, result: JobResult) -> None:
         if not _is_full(error):
             raise
         reason = "No space is left for the result."
-        _place(directory, replace(result, outcome="disk_full", reason=reason, packages=[], report=None))
+        _place(directory, replace(result, outcome="disk_full", reason=reason, packages=[], report=None, baseline=""))
 
 
 def write_partial(directory: Path, result: JobResult) -> None:
@@ -214,7 +214,7 @@ def _written(job: Job) -> bytes:
     for hook in (order["plan"] or {}).get("hooks", []):
         del hook["script"]
     added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
-    added["clone_only"] = False
+    added |= {"clone_only": False, "carried": None, "after_rollback": False}
     for name, default in added.items():
         if job.plan is not None and order["plan"][name] == default:
             del order["plan"][name]

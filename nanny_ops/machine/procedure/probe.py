@@ -10,12 +10,13 @@ from urllib.parse import urlsplit
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks, target_network, target_query
-from nanny_ops.machine.procedure.health.watcher import SERVICES, Watcher
+from nanny_ops.machine.procedure.health.watcher import Watcher
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.network_probe import NetworkCheck
 from nanny_ops.machine.procedure.probe_checks import Health
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.protocol.logic.health import SERVICES, newly_failing
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import ProbeResult
 from nanny_ops.protocol.probe import Probe
@@ -102,12 +103,8 @@ def run_until_healthy(context: JobContext, stage: Stage, *, check_cancelled: boo
 
 
 def newly_unhealthy(context: JobContext, results: Sequence[ProbeResult]) -> list[ProbeResult]:
-    """Return the probes that fail now and passed before the change; unknown services are no reason to roll back."""
-    before = set(not_passed_before(context))
-    failing = (
-        result for result in results if result.healthy is False or (not result.healthy and result.name != SERVICES)
-    )
-    return [result for result in failing if result.name not in before]
+    """Return the probes of a job that passed before its change, and fail now."""
+    return newly_failing(results, not_passed_before(context))
 
 
 def not_passed_before(context: JobContext) -> list[str]:

@@ -43,6 +43,7 @@ def test_order_moves_from_pending_through_running_to_completed(operator: httpx.C
             "lease_seconds": 0,
             "exclude": None,
             "repair_decision": None,
+            "before_patch": None,
         }
     assert agent.client.post(f"/api/operations/{placed}/renew").json()["proceed"]
     seen = operator.get(f"/api/patches/{placed}").json()
@@ -66,6 +67,7 @@ def test_a_lease_belongs_to_one_claim(operator: httpx.Client, agent: Agent) -> N
         "lease_seconds": 120,
         "exclude": [],
         "repair_decision": None,
+        "before_patch": None,
     }
     assert agent.client.post(ack, json={"state": "running", "claim": "mine"}).json() == given
     for claim in ("other", ""):

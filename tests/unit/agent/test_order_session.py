@@ -105,6 +105,16 @@ def test_begin_response_replaces_the_exclusions_of_the_order(
     assert room.order.record == patch_record(exclude=kept)
 
 
+def test_begin_response_gives_a_check_the_state_before_its_patch(room: Room) -> None:
+    room.plane.before_patch = {"baseline": "abcd"}
+
+    async def begin(session: OrderSession) -> None:
+        await session.begin()
+        assert session.order.before_patch.baseline == "abcd"
+
+    room.sit(begin)
+
+
 def test_423_from_a_proxy_is_an_error_not_a_deferral(room: Room) -> None:
     room.plane.rules.append(lambda _request: httpx.Response(423, content=b"<html>"))
     with pytest.raises(Exception, match="423"):

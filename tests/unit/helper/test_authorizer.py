@@ -12,7 +12,7 @@ from nanny_ops.errors import MachineError, VerbRefused
 from nanny_ops.helper.authorizer import MAX_VMID, MAX_WORD, MAX_WORDS, Authorizer, check_id, check_update
 from nanny_ops.helper.keyring import Keyring
 from nanny_ops.machine.interface.frame import SCRIPT_CAP
-from nanny_ops.machine.interface.plan import HookScript, Plan
+from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan
 from nanny_ops.machine.interface.update_verbs import ConfirmUpdate, EndUpdate, StageUpdate, SwitchUpdate
 from nanny_ops.machine.interface.verbs import (
     KeySignature,
@@ -71,6 +71,12 @@ def refused(authorizer: Authorizer, job: ScriptJob) -> tuple[str, str]:
     with pytest.raises(VerbRefused) as found:
         authorizer.authorize(job)
     return str(found.value.details["outcome"]), found.value.message
+
+
+def test_a_carried_baseline_loses_a_right_that_only_the_daemon_has_given_it(tmp_path: Path) -> None:
+    plan = Plan(verifies="op-0", carried=CarriedBaseline(packed="abcd", may_start=True))
+    found = make(tmp_path).authorize(replace(JOB, vmid=101, plan=plan))
+    assert not found.plan.carried.may_start
 
 
 def test_a_job_gets_the_signatures_that_count_here(tmp_path: Path) -> None:

@@ -1,16 +1,23 @@
-"""The state of each target before its last patch, kept on the node for the later checks of that patch."""
+"""The state of each target before its last patch, kept on the node for the later checks of that patch.
+
+``carrying.py`` brings it to another node of the cluster.
+"""
 
 import contextlib
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Self
 
 import msgspec
 
+from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.machine.trust.policy import HOST
 from nanny_ops.protocol.application import ImageUpdate
+from nanny_ops.protocol.logic.health import SERVICES
 
 FOLDER = "baselines"
 #: Seconds after which the file of a target that was not patched again is removed; a ring may bake for 30 days.
@@ -36,6 +43,10 @@ class Baseline:
     unread: str = ""
     #: Patterns of the services that the patch was told not to restart.
     spared: list[str] = field(default_factory=list)
+    #: Whether it came from another node through the control plane, and so may be forged.
+    is_carried: bool = False
+    #: Of a carried one: what the node that patched has seen come and go by itself; see :func:`unsteady`.
+    unsteady: list[tuple[str, str]] = field(default_factory=list)
 
     def spares(self, unit: str) -> bool:
         """Return whether a service must not be restarted."""
@@ -49,17 +60,22 @@ class BaselineStore:
 
     state_dir: Path
 
-    def read(self, vmid: int | None, order_id: str) -> Baseline | None:
+    @classmethod
+    def of(cls, context: JobContext) -> Self:
+        """Return the store of the node on which a job runs."""
+        return cls(context.directory.parent.parent)
+
+    def read(self, vmid: int | None, order_id: str, *, is_carried: bool = False) -> Baseline | None:
         """Return the baseline of a target if it is that of this patch, and can be read."""
         try:
-            found = msgspec.json.decode(self._path(vmid).read_bytes(), type=Baseline)
+            found = msgspec.json.decode(self._path(vmid, is_carried).read_bytes(), type=Baseline)
         except (OSError, msgspec.DecodeError):
             return None
         return found if found.order_id == order_id else None
 
     def write(self, vmid: int | None, baseline: Baseline) -> None:
         """Replace the baseline of a target, and remove old ones. Raises OSError."""
-        path = self._path(vmid)
+        path = self._path(vmid, baseline.is_carried)
         path.parent.mkdir(mode=0o700, exist_ok=True)
         atomic_file.replace(path, msgspec.json.encode(baseline))
         oldest = path.stat().st_mtime - KEPT
@@ -68,5 +84,35 @@ class BaselineStore:
                 if other.stat().st_mtime < oldest:
                     other.unlink()
 
-    def _path(self, vmid: int | None) -> Path:
-        return self.state_dir / FOLDER / f"{HOST if vmid is None else vmid}.json"
+    def _path(self, vmid: int | None, is_carried: bool) -> Path:
+        # A carried one must not replace the node's own, nor pass for that with an agent of an earlier release.
+        suffix = ".carried.json" if is_carried else ".json"
+        return self.state_dir / FOLDER / f"{HOST if vmid is None else vmid}{suffix}"
+
+
+def of_job(context: JobContext) -> Baseline | None:
+    """Return the baseline that a patch has in its own journal; None if it has not looked at its target."""
+    facts = context.journal.facts
+    if facts.baseline is not None:
+        baseline = msgspec.convert(facts.baseline, Baseline)
+        return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
+    if why := facts.unread_before.get(SERVICES):
+        return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[]), unread=why)
+    # A job that an earlier release began has only a profile, or the names of its services.
+    rows = facts.profile_before or [f"service {name} running - -" for name in facts.services_before or ()]
+    if not rows:
+        return None
+    return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[*rows, "end -"]))
+
+
+def unsteady(context: JobContext, baseline: Baseline) -> set[tuple[str, str]]:
+    """Return the kind and name of what comes and goes by itself on a job's target, such as ``("port", "tcp/8200")``."""
+    found = set(baseline.unsteady)
+    try:
+        history = ProfileStore(context.directory.parent.parent).read(context.job.vmid)
+    except OSError:
+        return found
+    # The history may be that of an earlier guest with the same number.
+    if history and history.system == baseline.before.served.system:
+        found |= {(one.item.kind, one.item.name) for one in history.entries if one.item.works and not one.steady}
+    return found

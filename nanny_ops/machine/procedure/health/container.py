@@ -69,6 +69,13 @@ def parse(rows: Iterable[str], exits: Mapping[str, str]) -> dict[str, Container]
     return {one.name: one for one in sorted(found, key=lambda one: (one.is_up, one.started))}
 
 
+def without_error(row: str) -> str:
+    """Return the row of a container without its last field, in which Docker says why it could not be started."""
+    count = len(_FIELDS.split())
+    fields = row.split("|", count - 1)
+    return "|".join([*fields[: count - 1], ""])
+
+
 def _container(row: dict[str, str], last_exit: str) -> Container:
     name, restarts, code = row["name"].lstrip("/"), number(row["restarts"]), number(row["exit"])
     if row["kind"] == "swarm":  # each task of a service has another ID at the end of its name

@@ -2,10 +2,10 @@
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import look
+from nanny_ops.machine.procedure.health import dns_port, look
 from nanny_ops.machine.procedure.health.asking import differences
-from nanny_ops.machine.procedure.health.watcher import SERVICES
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.logic.package_list import plain
 
 
@@ -18,7 +18,7 @@ def record(context: JobContext) -> None:
     except MachineError as error:
         context.remember(unreadable=str(error))
     else:
-        context.remember(unreadable=differences.unrunnable(seen))
+        context.remember(unreadable=differences.unrunnable(seen), dns_addresses=dns_port.addresses(seen.served))
 
 
 def recorded(context: JobContext) -> str | None:

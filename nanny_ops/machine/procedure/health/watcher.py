@@ -1,23 +1,24 @@
-"""Take the looks of the probe ``services`` during one stage of a job, and record what they came to."""
+"""Run the probe ``services`` during one stage of a job: read the target again and again, and record the result.
+
+``judgement.py`` decides what the looks mean. This module does what touches the target, the journal and the store.
+"""
 
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 
-import msgspec
-
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.page_flaws import USER_AGENT
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure import probe_checks, target_network, target_query
-from nanny_ops.machine.procedure.health import evidence, look, pages, result, shell
+from nanny_ops.machine.procedure.health import baseline as health_baseline
+from nanny_ops.machine.procedure.health import carrying, dns_port, evidence, look, pages, result, shell
 from nanny_ops.machine.procedure.health.asking import caller, differences
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
-from nanny_ops.machine.procedure.health.judgement import Judgement
+from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
@@ -25,6 +26,7 @@ from nanny_ops.machine.procedure.network_probe import Checked, NetworkCheck, exc
 from nanny_ops.machine.procedure.probe_checks import Health
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import WATCH
 from nanny_ops.protocol.patch_report import MAX_STEPS, ServiceChange, Step, Watch
@@ -34,7 +36,7 @@ from nanny_ops.protocol.text import clock
 #: Seconds after the beginning of a patch within which the check after its reboot may start a service.
 STARTS_FOR = 12 * 3600
 NO_BASELINE = "the services that ran before the patch are not known."
-SERVICES = "services"
+NOT_ON_THIS_NODE = "This node has no usable record of the services that ran before the patch, so none was compared."
 
 
 class Watcher:
@@ -42,18 +44,21 @@ class Watcher:
 
     def __init__(self, context: JobContext, stage: Stage) -> None:
         """Find the state to compare with."""
-        self._context, self._stage = context, stage
-        self._store = BaselineStore(context.directory.parent.parent)
+        self._context = context
+        self._stage = stage
+        self._store = BaselineStore.of(context)
         self._is_wanted = any(probe.kind == SERVICES for probe in context.plan.probes)
         self._baseline = self._find_baseline() if self._is_wanted and stage != "before" else None
         self._judgement = self._begin(self._baseline) if self._baseline else None
         self._quiet_since: float | None = None
+        # Containers survive an update of Docker that can start no new one, so the look has to start one.
         changed = self._baseline.packages if self._baseline and stage == "after" and not context.job.dry_run else ()
         self._must_prove = any(map(ENGINE.fullmatch, changed))
         self.health: Health = probe_checks.unknown(NO_BASELINE)
-        if self._judgement and self._baseline and self._baseline.unread:
-            self._judgement.give_up(f"Its services could not be read before the patch. {self._baseline.unread}")
-            self._conclude(self._judgement)
+        if self._baseline and self._baseline.unread:
+            self._end_without_look(f"Its services could not be read before the patch. {self._baseline.unread}")
+        elif self._baseline is None and self._is_wanted and context.plan.verifies:
+            self._end_without_look(NOT_ON_THIS_NODE)
 
     def queries(self) -> list[Query]:
         """Return the queries of the next look; none once the result is known."""
@@ -64,7 +69,7 @@ class Watcher:
         return look.queries(self._judgement.course.before, prove=self._must_prove)
 
     def see(self, answers: Sequence[QueryResult]) -> None:
-        """Take the answers to :meth:`queries`."""
+        """Judge the target's answers to :meth:`queries`; before the patch, keep them as the baseline."""
         if not answers:
             return
         context, judgement = self._context, self._judgement
@@ -88,7 +93,10 @@ class Watcher:
             self._conclude(judgement)
 
     def follow(self, wait: Callable[[float], None]) -> bool:
-        """Look until the result is known; return whether that took a further look. Raises what ``wait`` does."""
+        """Look at the target until the result is known, and return whether that took a further look.
+
+        ``wait`` makes the pauses; what it raises for a cancelled order is passed on.
+        """
         looked = False
         try:
             while self._judgement and not self._judgement.result:
@@ -110,36 +118,46 @@ class Watcher:
         self._keep_baseline(seen)
 
     def _find_baseline(self) -> Baseline | None:
-        context, facts = self._context, self._context.journal.facts
-        if context.plan.verifies:
-            return self._store.read(context.job.vmid, context.plan.verifies)
-        if facts.baseline is not None:
-            baseline = msgspec.convert(facts.baseline, Baseline)
-            return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
-        if why := facts.unread_before.get(SERVICES):
-            return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[]), unread=why)
-        # A job that an earlier release began has only a profile, or the names of its services.
-        rows = facts.profile_before or [f"service {name} running - -" for name in facts.services_before or ()]
-        before = Look(profile_rows=[*rows, "end -"])
-        return Baseline(order_id=context.job.job_id, before=before) if rows else None
+        """Return the state to compare with: from the job's journal, or for a later check that of its patch."""
+        context = self._context
+        patch_id = context.plan.verifies
+        if not patch_id:
+            return health_baseline.of_job(context)
+        # The node's own comes first, since nobody can have forged it. Both have the same look before the patch.
+        own = self._store.read(context.job.vmid, patch_id)
+        if own is not None or context.plan.carried is None:
+            return own
+        # An earlier check on this node has stored the carried one with its last look, which is newer.
+        stored = self._store.read(context.job.vmid, patch_id, is_carried=True)
+        return stored or carrying.unpack(context.plan.carried.packed, patch_id)
 
     def _begin(self, baseline: Baseline) -> Judgement:
-        context, history = self._context, None
-        with contextlib.suppress(OSError):
-            history = ProfileStore(self._store.state_dir).read(context.job.vmid)
-        entries = history.entries if history and history.system == baseline.before.served.system else ()
-        unsteady = {(entry.item.kind, entry.item.name) for entry in entries if entry.item.works and not entry.steady}
-        images = tuple(one.old_image_id for one in baseline.images)
+        context = self._context
+        is_rolled_back = self._stage == "after_rollback" or context.plan.after_rollback
+        course = Course(
+            baseline.before,
+            None if is_rolled_back else baseline.last,  # that look was at the versions which the rollback has removed
+            replaced_images=tuple(one.old_image_id for one in baseline.images),
+            ports=DrawnPorts(set(baseline.drawing)),
+        )
         return Judgement(
-            Course(baseline.before, baseline.last, replaced_images=images, ports=DrawnPorts(set(baseline.drawing))),
+            course,
             context.pace.tick(),
-            unsteady,
+            health_baseline.unsteady(context, baseline),
             reboot_follows=self._stage == "after" and context.journal.facts.reboot_follows,
-            is_rolled_back=self._stage != "after",
+            is_rolled_back=is_rolled_back,
             is_clone=context.is_clone,
+            allows_start=carrying.allows_start if baseline.is_carried else any_service,
         )
 
+    def _end_without_look(self, why: str) -> None:
+        """End as unknown at once, since there is no state before the patch to compare with."""
+        self._judgement = Judgement(Course(Look(profile_rows=[])), self._context.pace.tick())
+        self._judgement.give_up(why)
+        self._conclude(self._judgement)
+
     def _keep_baseline(self, before: Look) -> None:
+        """Write the look before the patch into the journal, with the services that later looks may start."""
         context = self._context
         starts = "--restart-services" in context.job.argv or bool(context.journal.facts.image_work)
         until = context.now().timestamp() + STARTS_FOR if starts else 0
@@ -148,21 +166,29 @@ class Watcher:
         baseline = Baseline(order_id=context.job.job_id, before=before, starts_until=until, spared=spared)
         boot_services = list(before.served.boot_services)
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
-        context.remember(unreadable=differences.unrunnable(before))
+        context.remember(unreadable=differences.unrunnable(before), dns_addresses=dns_port.addresses(before.served))
 
     def _with_pages(self, seen: Look, before: Look) -> Look:
-        """Fetch the pages that the target had before the patch, as far as the same kind of server still has them.
+        """Return a look with the present state of the pages that the target had before the patch.
+
+        A page is fetched only if a web server still has its port, since another program may take the request ill.
 
         Raises MachineError, StepFailed.
         """
-        still = {page.port.name for page in pages.choose(seen)}
-        chosen = [page for page in pages.choose(before) if page.port.name in still]
+        if self._baseline and self._baseline.is_carried:
+            # The control plane must choose neither the address nor the header Host, so both come from this look.
+            urls = {page.url for page in pages.choose(before)}
+            chosen = [page for page in pages.choose(seen) if page.url in urls]
+        else:
+            web_ports = {page.port.name for page in pages.choose(seen)}
+            chosen = [page for page in pages.choose(before) if page.port.name in web_ports]
         answers = self._fetch(chosen)
         found = [(item, answer.text) for answer in answers if (item := profile.parse_item(answer.page))]
         states, texts = {item.name: item.state for item, _ in found}, {item.name: text for item, text in found}
         return replace(seen, pages=states, texts=texts)
 
     def _fetch(self, chosen: Sequence[pages.Page]) -> list[Checked]:
+        """Fetch pages from within the target's network; in a virtual machine only its own curl can do that."""
         context = self._context
         if context.job.vmid is None or context.job.guest != "qemu":
             checks = [NetworkCheck(url=page.url, address=page.address, seconds=pages.SECONDS) for page in chosen]
@@ -180,14 +206,24 @@ class Watcher:
         return found
 
     def _may_start(self, seen: Look) -> bool:
-        """Return whether the patch allows restarts; of its later checks, only the first after a boot may start."""
+        """Return whether this watch may start services that are down.
+
+        The patch must have been allowed to restart services. Then its own watch may, and the first check after each
+        boot; a service that is down at any other check has crashed, and a start would hide that.
+        """
         baseline = self._baseline
         if baseline is None or self._context.now().timestamp() > baseline.starts_until:
+            return False
+        carried = self._context.plan.carried
+        if baseline.is_carried and not (carried and carried.may_start):
             return False
         return baseline.last is None or baseline.last.boot != seen.boot
 
     def _start(self, judgement: Judgement) -> None:
-        """Start once what is down, as an admin would before a rollback: it may only have lost its database."""
+        """Start each service that is down once, and restart each whose port has moved.
+
+        An admin would try that before a rollback: an application may have ended only because its database restarted.
+        """
         if names := judgement.to_start():
             judgement.course.started.update(names)
             target_query.run_queries(self._context.target, [shell.query("start", *names, seconds=90, max_output=1)])
@@ -199,6 +235,7 @@ class Watcher:
             self._context.notes.append(f"Restarted once more, since a port has moved: {profile.listed(names, ', ')}.")
 
     def _mark_step(self, judgement: Judgement) -> None:
+        """Begin the step ``watch`` once all services are back, which lets the next guest begin, and end it."""
         context = self._context
         if judgement.result:
             self._end_step("ok" if judgement.result == "healthy" else "failed", judgement.reason)
@@ -210,15 +247,20 @@ class Watcher:
     def _end_step(self, outcome: str, reason: str) -> None:
         if self._quiet_since is None:
             return
-        context, seconds = self._context, self._context.pace.tick() - self._quiet_since
-        self._quiet_since, began = None, clock.stamp(context.now() - seconds * clock.SECOND)
+        context = self._context
+        seconds = context.pace.tick() - self._quiet_since
+        began = clock.stamp(context.now() - seconds * clock.SECOND)
+        self._quiet_since = None
         reason = plain(reason)[:4096] or "The services that were restarted have stayed up."
         with contextlib.suppress(OSError):
             step = Step(name=WATCH, outcome=outcome, reason=reason, started_at=began, duration_ms=round(seconds * 1000))
             context.journal.end(step)
 
     def _conclude(self, judgement: Judgement) -> None:
-        context, last, reason = self._context, judgement.course.last, plain(judgement.reason)
+        """Record the result of a watch that has ended, for the probe and for the report."""
+        context = self._context
+        last = judgement.course.last
+        reason = plain(judgement.reason)
         self.health = {"broken": (False, reason), "unknown": (None, reason)}.get(judgement.result, (True, ""))
         seconds, jobs = round(context.pace.tick() - judgement.began), judgement.jobs[:MAX_STEPS]
         asked, unasked = differences.coverage(judgement.course.before, last) if last else ([], [])
@@ -235,13 +277,30 @@ class Watcher:
             context.remember(watch_after=watch, changes_after=changes, profile_after=rows)
         else:
             context.remember(watch_after_rollback=watch, changes_after_rollback=changes, profile_after_rollback=rows)
-        if self._baseline is None or self._stage != "after":
+        if self._baseline is not None and self._stage == "after":
+            self._collect_evidence(self._baseline, judgement)
+            self._store_baseline(self._baseline, judgement)
+
+    def _collect_evidence(self, baseline: Baseline, judgement: Judgement) -> None:
+        """Save the logs of the failing services, and name the suspects."""
+        last = judgement.course.last
+        if judgement.result == "healthy" or last is None:
             return
-        if judgement.result != "healthy" and last is not None:
-            evidence.collect(context, self._baseline, last, judgement.findings)
+        # Until a look has been read, ``last`` is that of the baseline, and a forged one could name any file as a log.
+        if baseline.is_carried and judgement.course.last_at is None:
+            return
+        carried = self._context.plan.carried
+        if baseline.is_carried and not (carried and carried.may_read_logs):
+            self._context.notes.append("No logs were saved, since this node's policy limits investigations.")
+            return
+        evidence.collect(self._context, baseline, last, judgement.findings)
+
+    def _store_baseline(self, baseline: Baseline, judgement: Judgement) -> None:
+        """Keep the baseline on this node for the next check, with what this watch has seen."""
+        context = self._context
         drawing = sorted(judgement.course.ports.drawing)
         try:
-            self._store.write(context.job.vmid, replace(self._baseline, last=last, drawing=drawing))
+            self._store.write(context.job.vmid, replace(baseline, last=judgement.course.last, drawing=drawing))
         except OSError as error:
             context.log(error)
             context.notes.append(f"The state before the patch could not be kept for later checks: {error.strerror}.")

@@ -15,9 +15,11 @@ import pytest
 from nanny_ops.agent.operations.patch import TRUNCATED_BYTES, Patch
 from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, State
 from nanny_ops.errors import DiskFull, MachineError, Rejected, Unreachable, VerbRefused
+from nanny_ops.machine.interface.plan import CarriedBaseline
 from nanny_ops.machine.interface.verbs import GetJob, JobPhase, StartJob
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.patch_scripts.assembled import release_script
+from nanny_ops.protocol.before_patch import BeforePatch
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.times import parse
@@ -124,6 +126,19 @@ def test_exclusions_from_the_begin_response_are_passed_to_the_script(bench: Benc
     bench.session.amended = {"exclude": ["a", "c"]}
     bench.run(exclude=["a", "b"])
     assert bench.machine.started[0].argv == ["--dry-run", "--exclude=a,c"]
+
+
+def test_a_later_check_gets_the_baseline_with_the_rights_of_the_policy(bench: Bench) -> None:
+    bench.session.order = replace(bench.session.order, before_patch=BeforePatch(baseline="abcd", is_rolled_back=True))
+    bench.run(vmid="100", dry_run_probes=True, verifies="op-0")
+    plan = bench.machine.started[0].plan
+    assert plan.carried == CarriedBaseline(packed="abcd", may_start=False, may_read_logs=True)
+    assert plan.after_rollback
+
+
+def test_the_baseline_of_a_patch_is_delivered(bench: Bench) -> None:
+    bench.do(deliver(Finding(outcome=Outcome.OK, baseline="abcd")))
+    assert bench.plane.results["op-1"][0]["metadata"]["baseline"] == "abcd"
 
 
 def test_a_script_that_is_not_the_promised_one_is_not_run(bench: Bench) -> None:
