@@ -15,7 +15,7 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.fault import Fault, Refuse, on
 from nanny_ops.lab.pve.state.storage import Storage, Volume
-from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.interface.plan import Plan, Protect
 from nanny_ops.machine.interface.verbs import ProxmoxAccess, PruneJob
 from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.launch import job_store
@@ -27,6 +27,7 @@ from nanny_ops.machine.proxmox import power, snapshot
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.task import Upid, follow
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.snapshot import backup_name, backup_note, maker_of
@@ -94,10 +95,7 @@ def fault(status: int, text: str) -> Cause:
 CAUSES: list[tuple[str, int, Cause, str]] = [
     ("a directory", PLAIN, lambda lab: None, "does not support snapshots"),
     ("a bind mount", PLAIN, bound, "Bind mounts prevent it: mp0"),
-    ("a full storage", SNAP, lambda lab: lab.cause("storage-full"), "Storage fast has 0 MiB left"),
-    ("no quorum", SNAP, quorum, "no quorum"),
     ("a task that vanishes", SNAP, fault(400, "no such task"), "does not know the task"),
-    ("a node that does not answer", SNAP, lambda lab: lab.cause("status=595@/.*/feature"), "did not answer"),
     ("a token without the right", SNAP, lambda lab: lab.cause("status=403@/.*/snapshot"), "root@pam!lab lacks"),
 ]
 
@@ -128,6 +126,26 @@ def test_snapshot_fault_stops_require_mode_and_is_noted_in_prefer_mode(
         for one in (required, preferred):
             protection.release(one, needless=True)
     assert not [name for name in lab.cluster.guests[vmid].snapshots if name.startswith("nanny-")]
+
+
+@pytest.mark.rows("F5", "F6")
+@pytest.mark.parametrize("protect", ["require-snapshot", "prefer-snapshot"])
+@pytest.mark.parametrize(
+    ("cause", "end"),
+    [
+        (lambda lab: lab.cause("storage-full"), StepEnd.NO_WAY_BACK),
+        (quorum, StepEnd.NODE_NOT_READY),
+        (lambda lab: lab.cause("status=595@/.*/feature"), StepEnd.NODE_NOT_READY),
+    ],
+    ids=["a full storage", "no quorum", "a node that does not answer"],
+)
+def test_a_full_storage_or_a_passing_fault_stops_the_patch_in_either_mode(
+    tmp_path: Path, lab: Lab, api: Client, protect: Protect, cause: Cause, end: StepEnd
+) -> None:
+    cause(lab)
+    with pytest.raises(StepFailed) as halted:
+        protection.protect(context(tmp_path, api, SNAP, Plan(protect=protect)))
+    assert halted.value.end is end
 
 
 @pytest.mark.rows("F5", "F6", "PVE-17")
@@ -171,7 +189,7 @@ def test_failed_snapshot_task_is_reported_with_its_own_error(tmp_path: Path, lab
 
 
 BACKUPS: list[tuple[str, Cause, str, str]] = [
-    ("a full storage", lambda lab: lab.cause("storage-full"), "local", "not enough for a backup"),
+    ("a full storage", lambda lab: lab.cause("storage-full"), "local", "has 0 MiB left"),
     ("no such storage", lambda lab: None, "nowhere", "does not exist"),
     ("a locked guest", lambda lab: lab.cause(f"lock={SNAP}:migrate"), "local", "locked (migrate)"),
     ("a refusal", lambda lab: lab.cause("status=403@/.*/vzdump"), "local", "root@pam!lab lacks"),

@@ -19,6 +19,7 @@ from nanny_ops.control.findings.tracking import SETTLE, Sighting
 from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.storage import FULL, NO_LONGER_FULL
 from nanny_ops.control.fleet.store import snapshot_store, task_store
+from nanny_ops.control.patching import guest_disks
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.protocol.agents.feature import STRICT_POLICY
 from nanny_ops.protocol.agents.policy import has_chosen_scripts
@@ -33,6 +34,9 @@ BACKUP_DAYS, SNAPSHOT_DAYS = 8, 30
 CERTIFICATE_DAYS = 21
 #: Days until a storage is full at which its finding opens, and beyond which it is resolved.
 FULL_DAYS, RELIEVED_DAYS = 14, 30
+#: The share of LVM's limit for a thin pool's metadata at which the finding opens, and below which it is resolved.
+#: It opens before patches are refused, which with the least metadata happens at 0.82.
+METADATA_FULL, METADATA_RELIEVED = 0.8, 0.75
 #: Characters of a detail.
 DETAIL_CAP = 400
 #: What is wrong with an object: empty if nothing is, None if that is unknown.
@@ -182,7 +186,22 @@ def _storages(view: FleetView) -> tuple[Details, set[Target]]:
             easing.add(item)
         else:
             found[item] = ""
+    for item in storages:
+        _add_metadata(view, item, found, easing)
     return found, easing
+
+
+def _add_metadata(view: FleetView, item: Target, found: dict[Target, str | None], easing: set[Target]) -> None:
+    """Add the metadata of a thin pool to the detail of its storage; it can run out while the data is nearly empty."""
+    node = view.nodes.get((item.scope, item.node))
+    pool = guest_disks.thin_pools_in(node.body).get(item.name) if node and node.is_up else None
+    if pool is None or pool.metadata_used < pool.metadata_limit * METADATA_RELIEVED:
+        return
+    if pool.metadata_used >= pool.metadata_limit * METADATA_FULL:
+        easing.discard(item)
+    elif not found[item]:
+        easing.add(item)
+    found[item] = f"{pool.metadata_level} {pool.metadata_remedy} {found[item] or ''}".rstrip()
 
 
 def _unscheduled(view: FleetView, team_id: str, guests: list[Target]) -> Details:

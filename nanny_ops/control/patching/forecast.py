@@ -25,6 +25,7 @@ from nanny_ops.control.fleet.store import proxmox_store, storage_store
 from nanny_ops.control.patching import (
     backup_storage,
     forecast_protection,
+    forecast_room,
     guest_disks,
     image,
     package_pattern,
@@ -38,7 +39,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
-from nanny_ops.protocol.agents.feature import BACKUP_FALLBACK, RESTART_SERVICES
+from nanny_ops.protocol.agents.feature import BACKUP_FALLBACK, RESTART_SERVICES, WAY_BACK_CHECK
 from nanny_ops.protocol.agents.policy import (
     JobToken,
     PolicyReport,
@@ -128,7 +129,7 @@ class Forecast:
             return Outlook("none", "", [])
         rules = self._policy(agent)
         token = (rules and rules.job_token) or UNREPORTED
-        shield = self._shield(machine, agent, token)
+        shield = self._with_obstacle(machine, agent, self._shield(machine, agent, token))
         kinds = [*self._work.kinds, *(["prune"] if shield.kind == "snapshot" else [])]
         of_node = [
             *self._of_token(machine, token, shield),
@@ -189,6 +190,23 @@ class Forecast:
         setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, falls_back)
         shield = self._of_guest(guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
         return replace(shield, remarks=[*shield.remarks, *remarks])
+
+    def _with_obstacle(self, machine: Candidate, agent: Agent, shield: Shield) -> Shield:
+        """Return the protection of a guest together with the reason for which its job will refuse it, if any."""
+        terms, summary = self._work.terms, machine.guest
+        if summary is None or terms.mode == "dry-run":
+            return shield
+        guest = proxmox_store.known_guest(self._tx, summary.scope, summary.vmid)
+        storages = self._storages_of(summary.scope).get(machine.node, {})
+        obstacle = forecast_room.obstacle(self._tx, terms, guest, storages) if guest else ""
+        if not obstacle:
+            return shield
+        if not supports(agent, WAY_BACK_CHECK):
+            return replace(shield, remarks=[*shield.remarks, f"{obstacle} Its agent does not check that; update it."])
+        refusal = f"{obstacle} {forecast_protection.NOT_PATCHED}"
+        if terms.protect == "none":
+            return replace(shield, remarks=[*shield.remarks, refusal])
+        return replace(shield, kind="none", gap=refusal, remarks=[])
 
     def _of_guest(self, guest: proxmox_store.Guest, setting: GuestSetting) -> Shield:
         """Return the protection of a guest, and count its snapshot against the room of those that follow."""

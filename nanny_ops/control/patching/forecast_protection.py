@@ -114,9 +114,9 @@ def _snapshot(guest: GuestSetting) -> Shield:
         if setup := guest.setups.get(storage.name):
             claims[storage.name] = setup.snapshot_claim(guest.kind, disks)
             needed = protection.snapshot_reserve(storage.total or 0) + claims[storage.name]
-        if lack := _lack_of_room(storage, needed, "snapshot"):
+        if lack := lack_of_room(storage, needed, "snapshot"):
             return Shield(gap=lack, remarks=[lack])  # the remark explains a backup that is made instead
-        if _lack_of_room(storage, needed + guest.claimed.get(storage.name, 0), "snapshot"):
+        if lack_of_room(storage, needed + guest.claimed.get(storage.name, 0), "snapshot"):
             remarks.append(
                 f"The snapshots of the other guests may leave no room for its own on {storage.name} of {storage.node}."
             )
@@ -178,7 +178,7 @@ def _room_for_backup(guest: GuestSetting, storage: Storage) -> Shield:
     """Return the backup on a storage; the file system of a directory, and so the place of the copy, is not reported."""
     copy, root_free = guest.temporary_copy
     on_storage, on_root = protection.backup_room(copy, storage.kind, has_tmpdir=False)
-    lacks = [_lack_of_room(storage, on_storage, "backup")]
+    lacks = [lack_of_room(storage, on_storage, "backup")]
     if root_free < on_root:
         lacks.append(
             f"The root file system of {storage.node} has less than the {_gib(on_root)} free that vzdump's temporary "
@@ -186,7 +186,7 @@ def _room_for_backup(guest: GuestSetting, storage: Storage) -> Shield:
         )
     lacks, remarks = list(filter(None, lacks)), _availability(storage, "backup")
     has_two_places = on_storage == on_root
-    if len(lacks) == 1 and has_two_places and not _lack_of_room(storage, MIN_FREE_BYTES, "backup"):
+    if len(lacks) == 1 and has_two_places and not lack_of_room(storage, MIN_FREE_BYTES, "backup"):
         remarks.append(f"The backup may fail, depending on the file system of {storage.name}. {lacks[0]}")
     elif lacks:
         return Shield(gap=lacks[0])
@@ -204,8 +204,9 @@ def _availability(storage: Storage, label: str) -> list[str]:
     return [f"The storage {storage.name} on {storage.node} is not available, so a {label} may fail."]
 
 
-def _lack_of_room(storage: Storage, needed: int, label: str) -> str:
-    if storage.total and storage.used is not None and storage.total - storage.used < needed:
+def lack_of_room(storage: Storage, needed: int, label: str) -> str:
+    """Return a sentence if a storage is known to have less than ``needed`` bytes free for a ``label``, else empty."""
+    if needed and storage.total and storage.used is not None and storage.total - storage.used < needed:
         room = _gib(needed)
         return f"The storage {storage.name} on {storage.node} has less than the {room} free that a {label} needs."
     return ""

@@ -15,6 +15,7 @@ from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.patching import backup_storage
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
+from nanny_ops.protocol.pve.thin_pool import ThinPool
 
 
 def of(config: Mapping[str, Any]) -> dict[str, str]:
@@ -37,6 +38,22 @@ def setups(tx: Tx, guest: Guest) -> dict[str, StorageSetup]:
         return {setup.name: setup for setup in msgspec.convert(rows, list[StorageSetup], strict=False)}
 
     return tx.found(("storage setups", guest.scope, guest.node), read)
+
+
+def thin_pools(tx: Tx, guest: Guest) -> dict[str, ThinPool]:
+    """Return the thin pools of a guest's node by the name of their storage; empty if its agent reports none."""
+
+    def read() -> dict[str, ThinPool]:
+        node = _node(tx, guest)
+        return thin_pools_in(node.body if node else {})
+
+    return tx.found(("thin pools", guest.scope, guest.node), read)
+
+
+def thin_pools_in(node_body: Mapping[str, Any]) -> dict[str, ThinPool]:
+    """Return the thin pools of a node's report by the name of their storage, without those whose size is unknown."""
+    pools = msgspec.convert(node_body.get("thin_pools") or [], list[ThinPool], strict=False)
+    return {pool.storage: pool for pool in pools if pool.metadata_size > 0}
 
 
 def setups_in_use(tx: Tx, guest: Guest) -> list[StorageSetup]:

@@ -109,8 +109,7 @@ def _check_thin_pools(
         for pool in thin_pool.pools_of(pve.api, guest):
             if gets_snapshot and (shortage := snapshot_shortage(pve, guest, pool)):
                 raise _no_room(context, f"The {guest} could not be rolled back. {shortage}")
-            # Beyond LVM's limit little is left, and a pool without free metadata turns read-only.
-            if pool.storage in written and pool.metadata_used >= pool.metadata_limit:
+            if pool.metadata_stops_patch(is_written=pool.storage in written, has_snapshot=gets_snapshot):
                 raise _no_room(context, f"{pool.metadata_level} {pool.metadata_remedy}")
     except ProxmoxError as error:
         if gets_snapshot:
@@ -119,8 +118,8 @@ def _check_thin_pools(
 
 
 def _no_room(context: JobContext, reason: str) -> StepFailed:
-    # Programs know a required snapshot that lacks room by the outcome 'unprotected'.
-    outcome = Outcome.UNPROTECTED if context.plan.protect == "require-snapshot" else Outcome.DISK_FULL
+    # Programs know required protection that lacks room by the outcome 'unprotected'.
+    outcome = Outcome.UNPROTECTED if context.plan.protect.startswith("require") else Outcome.DISK_FULL
     return StepFailed(outcome, f"{reason} Nothing was changed.", says_unchanged=True, end=StepEnd.NO_WAY_BACK)
 
 

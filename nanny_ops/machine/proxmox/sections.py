@@ -16,6 +16,7 @@ from nanny_ops.machine.proxmox import cluster, guest, node, usage, zfs
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.pve_access import privilege_names
+from nanny_ops.protocol.pve.thin_pool import pool_name
 
 #: Seconds.
 QUARTER, HOUR, DAY = 900.0, 3600.0, 86_400.0
@@ -93,12 +94,21 @@ def _clock(get: Get, subject: Subject) -> dict[str, Any]:
     return node.clock(get(f"{subject.path}/time"), subject.now())
 
 
+def _name_servers(get: Get, subject: Subject) -> dict[str, Any]:
+    setting = get(f"{subject.path}/dns") or {}
+    return {"name_servers": [str(setting[key]) for key in ("dns1", "dns2", "dns3") if setting.get(key)]}
+
+
 def _storages(get: Get, subject: Subject) -> dict[str, Any]:
     """Read what the forecast of snapshots and backups needs beside the usage of storages."""
     rows = sorted(get("storage") or [], key=lambda row: str(row["storage"]))
     found: dict[str, Any] = {"storage_setups": [asdict(StorageSetup.of(row)) for row in rows]}
     with suppress(ProxmoxError):  # it fails while the default storage for backups is disabled or offline
         found["vzdump_tmpdir"] = bool(get(f"{subject.path}/vzdump/defaults").get("tmpdir"))
+    if any(map(pool_name, rows)):
+        with suppress(ProxmoxError):  # it needs Sys.Audit on /, and LVM hangs on a failing disk
+            pools = node.thin_pools(rows, get(f"{subject.path}/disks/lvmthin") or [])
+            found["thin_pools"] = [asdict(pool) for pool in pools]
     return found
 
 
@@ -180,6 +190,7 @@ NODE: tuple[Section, ...] = (
     Section("node.zfs", HOUR, _request("disks/zfs", node.zfs), "/", AUDIT),
     STORAGES,
     Section("node.clock", HOUR, _clock, "/nodes/{node}", AUDIT),
+    Section("node.dns", HOUR, _name_servers, "/nodes/{node}", AUDIT),
 )
 #: Read once per node, reported with its guests.
 SHARED: tuple[Section, ...] = (

@@ -18,6 +18,8 @@ SCRIPT_OPTIONS = "script-options"
 PROTECTION = "protection"
 #: Creates a backup on the storage of the order where a preferred snapshot is not possible.
 BACKUP_FALLBACK = "backup-fallback"
+#: Patches no guest whose storage is nearly full, or that HA would not let it roll back.
+WAY_BACK_CHECK = "way-back-check"
 #: Runs hooks before and after a patch.
 HOOKS = "hooks"
 #: Runs probes after a patch, after a bake time.
@@ -84,6 +86,7 @@ FEATURES: dict[str, str] = {
     SCRIPT_OPTIONS: "dist_upgrade, autoremove, conffiles, lock_timeout_seconds and repair",
     PROTECTION: "protect",
     BACKUP_FALLBACK: "backup_storage with prefer-snapshot, which other agents ignore",
+    WAY_BACK_CHECK: "nothing; a guest on a nearly full storage or under frozen HA is not patched",
     HOOKS: "hooks",
     PROBES: "probes and bake_seconds",
     DRY_RUN_PROBES: "probes of a rollout after a reboot or the bake time",
@@ -138,5 +141,6 @@ ANNOUNCED: tuple[str, ...] = (
     STRICT_POLICY,
     REPAIR_WAIT,
     CLONE_ONLY,
+    WAY_BACK_CHECK,
     CARRIED_BASELINE,
 )

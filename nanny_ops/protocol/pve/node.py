@@ -7,6 +7,7 @@ from annotated_types import MaxLen
 
 from nanny_ops.protocol.pve.measure import Amount, Count, Moment, Name, Real, Text, Word
 from nanny_ops.protocol.pve.protection import StorageSetup
+from nanny_ops.protocol.pve.thin_pool import ThinPool
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,8 +78,12 @@ class NodeFacts:
     services: Annotated[list[Service], MaxLen(256)] | None = None
     timezone: Word | None = None
     clock_offset: float | None = None
+    #: The addresses of the name servers that the node uses.
+    name_servers: Annotated[list[Word], MaxLen(8)] | None = None
     storage_setups: Annotated[list[StorageSetup], MaxLen(1024)] | None = None
     #: Whether vzdump has a ``tmpdir`` for its temporary copies.
     vzdump_tmpdir: bool | None = None
     #: By VMID, the patterns of the ZFS snapshots that other tools keep making of a guest's disks.
     zfs_snapshot_series: dict[str, list[Word]] | None = None
+    #: The pools of its LVM-thin storages, with their metadata; null also if it has no such storage.
+    thin_pools: Annotated[list[ThinPool], MaxLen(1024)] | None = None

@@ -50,6 +50,13 @@ class ThinPool:
         """Return whether a rollback would still be safe after a snapshot and an update; the margin is an estimate."""
         return self.metadata_used + self._kept_free // 2 + self.metadata_size // 100 < self.metadata_limit
 
+    def metadata_stops_patch(self, *, is_written: bool, has_snapshot: bool) -> bool:
+        """Return whether a guest with a disk here is not patched; the arguments are those of ``room_for_patch``."""
+        if has_snapshot:
+            return not self.has_metadata_for_patch
+        # Beyond LVM's limit little is left, and a pool without free metadata turns read-only.
+        return is_written and self.metadata_used >= self.metadata_limit
+
     @property
     def metadata_level(self) -> str:
         """Return a sentence on how full the metadata is."""

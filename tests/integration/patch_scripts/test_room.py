@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.packages import note
+from nanny_ops.machine.procedure import disk_space
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.targets.script_run import evaluate
 from nanny_ops.patch_scripts.assembled import FOLDER
@@ -136,6 +137,18 @@ def test_space_check_measures_the_filesystem_that_receives_the_files(
     assert done.exit_code == 7, done.stderr
     assert says in done.stderr.decode(), done.stderr
     assert check(machine, "curl").exit_code == 0
+
+
+def test_a_storage_with_less_room_than_the_guest_sees_stops_a_large_plan_once(machine: Path) -> None:
+    told = machine / "root" / disk_space.STORAGE_FREE.lstrip("/")
+    told.parent.mkdir(exist_ok=True)
+    told.write_text(f"{1100 * 1024}\n")
+    assert check(machine, "curl").exit_code == 0
+    told.write_text(f"{1100 * 1024}\n")
+    done = check(machine, "firmware")
+    assert done.exit_code == 7
+    assert b"storage has 1100 MiB left" in done.stderr
+    assert check(machine, "firmware").exit_code == 0
 
 
 def test_firmware_grows_less_than_other_packages(machine: Path) -> None:

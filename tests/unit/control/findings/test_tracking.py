@@ -16,7 +16,7 @@ from nanny_ops.control.assistant.fleet_view import GIB, FleetView
 from nanny_ops.control.assistant.fleet_watch import FleetWatch
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import agents, events
-from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.db.tables.proxmox import guests, nodes
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.findings import finding_service, tracking
 from nanny_ops.control.findings.tracking import SETTLE, Sighting
@@ -102,6 +102,17 @@ def test_a_storage_that_grows_fast_is_found_before_it_is_full(site: Site) -> Non
     site.record("storage/pve1/local-lvm", disk=lambda day, _: (1 + day) * 100 * GIB)
     found = {item.name: item.detail for item in site.view(lambda view: list(fleet_checks.run(view, TEAM)))}
     assert "At its present growth it is full in" in found["local-lvm on pve1"]
+
+
+@pytest.mark.parametrize(("percent", "is_seen", "opens"), [(90, True, True), (77, True, False), (50, False, True)])
+def test_the_metadata_of_a_thin_pool_is_found_while_its_data_has_room(
+    site: Site, percent: int, is_seen: bool, opens: bool
+) -> None:
+    pool = {"storage": "local-lvm", "name": "pve/data", "metadata_size": GIB, "metadata_used": GIB * percent // 100}
+    site.change(nodes, "pve1", body={"thin_pools": [pool]})
+    found = {item.name: item for item in site.view(lambda view: list(fleet_checks.run(view, TEAM)))}
+    assert ("lvextend --poolmetadatasize" in found["local-lvm on pve1"].detail) == is_seen
+    assert found["local-lvm on pve1"].opens == opens
 
 
 def test_a_finding_is_announced_once_when_it_has_lasted_and_once_when_it_ends(site: Site) -> None:

@@ -20,7 +20,7 @@ from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED, BACKUP_FALLBACK
+from nanny_ops.protocol.agents.feature import ANNOUNCED, BACKUP_FALLBACK, WAY_BACK_CHECK
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
 from nanny_ops.protocol.pve.inventory import GuestUsage, InventoryReport, NodeUsage
 from nanny_ops.protocol.pve.protection import StorageSetup
@@ -156,7 +156,11 @@ def test_forecast_warns_when_the_selection_became_empty(node: ScheduledFleet) ->
         (BOUND, INSTEAD | {"protect": "require-snapshot"}, "none", NOT_PATCHED),
         ({"rootfs": "nas:100/disk.raw"}, PREFER, "none", "has no snapshots of raw volumes"),
         ({"rootfs": "full:subvol-100-disk-0"}, PREFER, "none", "less than the 1 GiB"),
-        ({"rootfs": "full:subvol-100-disk-0"}, INSTEAD, "backup", "less than the 1 GiB"),
+        ({"rootfs": "full:subvol-100-disk-0"}, INSTEAD, "none", f"1 GiB free that a patch needs. {NOT_PATCHED}"),
+        ({"rootfs": "full:subvol-100-disk-0"}, PREFER | {"protect": "none"}, "none", NOT_PATCHED),
+        (ROOT | {"ha_state": "freeze"}, PREFER, "none", "arm-ha"),
+        (ROOT | {"ha_state": "freeze"}, PREFER | {"rollback": "never"}, "snapshot", ""),
+        (ROOT | {"ha_state": "started"}, PREFER, "snapshot", ""),
         (ROOT | {"features": "nesting=1,fuse=1"}, PREFER, "snapshot", "It may use FUSE"),
     ],
 )
@@ -235,6 +239,25 @@ def test_a_thick_pool_needs_room_for_the_disks_of_a_vm(
     target = planned(node, policy=PREFER)
     assert target.protection == protection
     assert ("less than the 1030 GiB" in target.protection_gap) == (protection == "none")
+
+
+@pytest.mark.parametrize(("used", "protection"), [(3_350_410, "none"), (500_000, "snapshot")])
+def test_the_forecast_knows_the_metadata_of_a_thin_pool(node: ScheduledFleet, used: int, protection: str) -> None:
+    pool = {"storage": "pool", "name": "pve/data", "metadata_size": 4 << 20, "metadata_used": used}
+    set_up(node, {"storage": "pool", "type": "lvmthin"}, thin_pools=[pool])
+    target = planned(node, policy=PREFER)
+    assert target.protection == protection
+    assert ("lvextend --poolmetadatasize" in target.protection_gap) == (protection == "none")
+
+
+def test_an_older_agent_is_not_said_to_refuse_a_frozen_guest(node: ScheduledFleet) -> None:
+    node.report("web1", body=ROOT | {"ha_state": "freeze"})
+    older = update(core_tables.agents).values(features=[name for name in ANNOUNCED if name != WAY_BACK_CHECK])
+    node.database.write_now(lambda tx: tx.connection.execute(older))
+    target = planned(node, policy=PREFER)
+    assert target.protection == "snapshot"
+    assert "freeze" in target.warning
+    assert NOT_PATCHED not in target.warning
 
 
 def test_the_forecast_warns_of_a_tool_whose_zfs_snapshots_would_prevent_the_rollback(node: ScheduledFleet) -> None:

@@ -14,6 +14,7 @@ from nanny_ops.machine.proxmox.sections import DAY, HOUR, QUARTER
 from nanny_ops.protocol.pve.inventory import UNNAMED, InventoryReport
 from nanny_ops.protocol.pve.proxmox import LxcReport, NodeReport, QemuReport
 from tests.fakes.proxmox import GOLDEN, Recorded, order, refused
+from tests.recorded.thin_pool import THIN_POOLS
 
 WALL = 1_795_295_700.0
 
@@ -439,6 +440,14 @@ def test_mount_points_and_the_setup_of_storages_are_reported() -> None:
     assert body(values, "lxc", 101)["mp0"] == "/srv/media,mp=/media"
     (node,) = values["nodes"]
     assert ([setup["thick"] for setup in node["storage_setups"]], node["vzdump_tmpdir"]) == ([True], True)
+
+
+def test_the_metadata_of_thin_pools_is_reported() -> None:
+    api = Recorded()
+    api.answers["storage"] = [{"storage": "local-lvm", "type": "lvmthin", "vgname": "pve", "thinpool": "data"}]
+    api.answers["nodes/pve1/disks/lvmthin"] = THIN_POOLS
+    (node,) = reader_of(api).read(order()).values["nodes"]
+    assert [(pool["storage"], pool["metadata_used"]) for pool in node["thin_pools"]] == [("local-lvm", 3_350_410)]
 
 
 @pytest.mark.parametrize(

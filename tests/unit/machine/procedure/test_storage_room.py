@@ -1,0 +1,217 @@
+"""No guest is patched without room or without a way back, and no sound guest is refused."""
+
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxUnreachable
+from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure import disk_space
+from nanny_ops.machine.proxmox import thin_pool
+from nanny_ops.machine.proxmox.guest_location import Guest
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.pve.protection import system_storages
+from tests.fakes.guest_node import GuestNode
+from tests.recorded.thin_pool import STATUS, THIN_POOLS
+from tests.unit.machine.procedure.stage import Play, ended
+
+MIB, GIB = 1 << 20, 1 << 30
+PREFER = Plan(protect="prefer-snapshot")
+GUEST = Guest("pve1", "lxc", 101)
+ROOMY = {"lv_size": 500 * GIB, "used": 400 * GIB, "metadata_size": GIB, "metadata_used": 800 * MIB}
+LVCREATE = "'lvcreate -kn -n vm-101-disk-0 -s pve/snap_vm-101-disk-0_nanny-1'"
+
+
+@dataclass
+class ThinNode(GuestNode):
+    """A node whose guest is on the recorded thin pool; ``pool`` replaces figures of the recording."""
+
+    conf: dict[str, Any] = field(default_factory=lambda: {"rootfs": "thin:vm-101-disk-0,size=4G"})
+    pool: dict[str, int] = field(default_factory=dict)
+    kind: str = "lvmthin"
+    active: int = 1
+    group_free: int = 0
+    volumes: tuple[str, ...] = ()
+
+    def get(self, path: str, /, **parameters: Any) -> Any:
+        pool = THIN_POOLS[0] | self.pool
+        room = {"total": pool["lv_size"], "avail": pool["lv_size"] - pool["used"], "active": self.active}
+        answers = {
+            "storage": [{"storage": "thin", "type": self.kind, "vgname": "pve", "thinpool": "data"}],
+            "nodes/pve1/storage/thin/status": STATUS | room,
+            "nodes/pve1/storage/thin/content": [{"volid": volume} for volume in self.volumes],
+            "nodes/pve1/disks/lvmthin": [pool],
+            "nodes/pve1/disks/lvm": {"children": [{"name": "pve", "free": self.group_free}]},
+            "nodes/pve1/lxc/101/snapshot/nanny-1/config": self.conf,
+        }
+        if path not in answers:
+            return super().get(path, **parameters)
+        self._called("GET", path)
+        return answers[path]
+
+
+@pytest.fixture(autouse=True)
+def lvm_conf(monkeypatch: pytest.MonkeyPatch) -> dict[str, int]:
+    """Answer as ``lvmconfig`` 2.03.16 does."""
+    conf = {"threshold": 100}
+    monkeypatch.setattr(
+        thin_pool, "run", lambda *_, **__: ended(0, b"thin_pool_autoextend_threshold=%d\n" % conf["threshold"])
+    )
+    return conf
+
+
+def end_of(play: Play) -> str:
+    """Run a job, and return the end with which it has refused; empty if its script has run."""
+    workflow = play.workflow()
+    end = workflow.report(workflow.run()).end
+    return "" if play.scripts_run else end
+
+
+def failing(path: str, error: ProxmoxError) -> Any:
+    def before(_method: str, called: str) -> None:
+        if called.endswith(path):
+            raise error
+
+    return before
+
+
+@pytest.mark.parametrize(
+    ("plan", "node", "end"),
+    [
+        pytest.param(PREFER, ThinNode(), StepEnd.NO_WAY_BACK, id="the recorded metadata"),
+        pytest.param(Plan(), ThinNode(), StepEnd.NO_WAY_BACK, id="that without a snapshot"),
+        pytest.param(PREFER, ThinNode(pool={"metadata_used": 2900_000}), StepEnd.NO_WAY_BACK, id="near the limit"),
+        pytest.param(Plan(), ThinNode(pool={"metadata_used": 2900_000}), "", id="near it without a snapshot"),
+        pytest.param(PREFER, ThinNode(pool=ROOMY), "", id="80 % of a large pool"),
+        pytest.param(PREFER, ThinNode(pool=ROOMY | {"used": 495 * GIB}), StepEnd.NO_WAY_BACK, id="99 % of data"),
+        pytest.param(Plan(), ThinNode(pool=ROOMY | {"used": 495 * GIB}), "", id="5 GiB without a snapshot"),
+        pytest.param(Plan(), GuestNode(avail=900 * MIB), StepEnd.NO_WAY_BACK, id="900 MiB of Btrfs"),
+        pytest.param(Plan(), ThinNode(kind="lvm", pool={"used": 3 * GIB}), "", id="thick LVM, all allocated"),
+        pytest.param(PREFER, ThinNode(pool=ROOMY, active=0), StepEnd.NODE_NOT_READY, id="an offline storage"),
+        pytest.param(PREFER, GuestNode(ha="freeze"), StepEnd.NODE_NOT_READY, id="frozen HA"),
+        pytest.param(PREFER, GuestNode(ha="error"), StepEnd.NODE_NOT_READY, id="HA in error"),
+        pytest.param(PREFER, GuestNode(ha="migrate"), StepEnd.NODE_NOT_READY, id="HA at work"),
+        pytest.param(Plan(), GuestNode(ha="freeze"), "", id="frozen HA without a snapshot"),
+        pytest.param(PREFER, GuestNode(ha="freeze", can_snapshot=False), "", id="frozen HA, no snapshot possible"),
+        pytest.param(Plan(protect="prefer-snapshot", rollback="never"), GuestNode(ha="freeze"), "", id="no rollback"),
+        pytest.param(PREFER, GuestNode(quorate=False), StepEnd.NODE_NOT_READY, id="no quorum"),
+        pytest.param(PREFER, GuestNode(lock="backup"), StepEnd.LOCKED, id="a backup"),
+        pytest.param(PREFER, GuestNode(running=False), StepEnd.NOT_RUNNING, id="a stopped guest"),
+        pytest.param(
+            PREFER,
+            GuestNode(faults={"vzsnapshot": "storage 'fast' is not online"}),
+            StepEnd.NODE_NOT_READY,
+            id="a storage that goes offline during the snapshot",
+        ),
+        pytest.param(
+            PREFER,
+            GuestNode(before=failing("status/current", ProxmoxUnreachable("Nobody answers."))),
+            StepEnd.NODE_NOT_READY,
+            id="a silent API",
+        ),
+        pytest.param(
+            PREFER,
+            ThinNode(pool=ROOMY, before=failing("disks/lvmthin", ProxmoxError("lvs failed"))),
+            StepEnd.NODE_NOT_READY,
+            id="a pool that cannot be read",
+        ),
+    ],
+)
+def test_a_job_names_why_it_does_not_patch(tmp_path: Path, plan: Plan, node: GuestNode, end: str) -> None:
+    play = Play(tmp_path, plan, node)
+    assert end_of(play) == end
+    assert play.scripts_run == (0 if end else 1)
+
+
+def test_a_dry_run_needs_no_way_back(tmp_path: Path) -> None:
+    play = Play(tmp_path, PREFER, ThinNode(ha="freeze", pool={"used": 3 * GIB}), dry_run=True)
+    assert play.workflow().run().outcome is Outcome.OK
+
+
+def test_a_guest_that_moves_just_before_its_snapshot_is_followed(tmp_path: Path) -> None:
+    play = Play(tmp_path, PREFER)
+    play.node.before = lambda method, _path: setattr(play.node, "where", "pve2") if method == "POST" else None
+    assert end_of(play) == StepEnd.MOVED
+
+
+def test_a_guest_that_its_backup_has_stopped_is_patched_afterwards_and_stays_running(tmp_path: Path) -> None:
+    play = Play(tmp_path, Plan(start_stopped=True), GuestNode(running=False, lock="backup"))
+
+    def end_backup(_method: str, _path: str) -> None:
+        if play.time.slept and play.node.lock:
+            play.node.lock = ""
+            play.node.running = True
+
+    play.node.before = end_backup
+    assert play.workflow().run().outcome is Outcome.OK
+    assert play.node.running
+
+
+@pytest.mark.parametrize(("avail", "told"), [(2 * GIB, [str(2 * MIB)]), (500 * GIB, [])])
+def test_the_script_is_told_of_a_tight_storage(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, avail: int, told: list[str]
+) -> None:
+    play = Play(tmp_path, Plan(), GuestNode(avail=avail))
+    commands: list[Any] = []
+    answer = play.target.one
+    monkeypatch.setattr(play.target, "one", lambda argv: commands.append(argv) or answer(argv))
+    play.workflow().run()
+    assert [argv[-2] for argv in commands if argv[-1] == disk_space.STORAGE_FREE] == told
+
+
+@pytest.mark.parametrize(
+    ("used", "group_free", "end"),
+    [(410 * GIB, 0, StepEnd.NO_WAY_BACK), (400 * GIB, 0, StepEnd.NO_WAY_BACK), (400 * GIB, 99 * GIB, ""), (GIB, 0, "")],
+)
+def test_the_threshold_of_lvm_conf_counts_unless_the_pool_can_grow(
+    tmp_path: Path, lvm_conf: dict[str, int], used: int, group_free: int, end: str
+) -> None:
+    lvm_conf["threshold"] = 80
+    play = Play(tmp_path, PREFER, ThinNode(pool=ROOMY | {"used": used}, group_free=group_free))
+    assert end_of(play) == end
+    assert play.scripts_run == (0 if end else 1)
+
+
+@pytest.mark.parametrize(
+    ("pool", "remedy"),
+    [
+        ({}, "'lvextend --poolmetadatasize +128M pve/data'"),
+        (ROOMY | {"metadata_used": GIB - 4 * MIB}, "'lvextend --poolmetadatasize +1024M pve/data'"),
+        (ROOMY | {"used": 500 * GIB}, "'lvextend -L +10G pve/data'"),
+    ],
+)
+def test_a_rollback_that_lvm_would_refuse_has_an_obstacle(pool: dict[str, int], remedy: str) -> None:
+    assert remedy in thin_pool.rollback_obstacle(ThinNode(pool=pool), GUEST)
+
+
+def test_a_pool_that_stops_a_patch_may_still_allow_a_rollback() -> None:
+    node = ThinNode(pool=ROOMY | {"used": 499 * GIB, "metadata_used": GIB - 10 * MIB})
+    assert thin_pool.rollback_obstacle(node, GUEST) == ""
+
+
+def test_root_reads_the_pool_for_a_narrow_token(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(thin_pool, "Pvesh", ThinNode)
+    narrow = ThinNode(pool=ROOMY, before=failing("disks/lvmthin", ProxmoxForbidden("Permission check failed.")))
+    assert "79.9 %" in thin_pool.rollback_obstacle(narrow, GUEST)
+
+
+def test_only_a_volume_that_root_does_not_list_is_called_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+    root = ThinNode(volumes=("thin:vm-101-disk-0",))
+    monkeypatch.setattr(thin_pool, "Pvesh", lambda: root)
+    assert thin_pool.lost_volume_advice(ThinNode(), GUEST, "nanny-1") == ""
+    root.volumes = ()
+    advice = thin_pool.lost_volume_advice(ThinNode(), GUEST, "nanny-1")
+    assert f"is gone; {LVCREATE}" in advice
+    assert "lvextend" in advice
+    root.before = failing("content", ProxmoxUnreachable("pvesh cannot be started."))
+    assert f"finds no volume, {LVCREATE}" in thin_pool.lost_volume_advice(ThinNode(), GUEST, "nanny-1")
+
+
+def test_an_update_writes_to_the_system_disks_only() -> None:
+    container = {"rootfs": "a:1,size=4G", "mp0": "b:2,mp=/var,size=4G", "mp1": "c:3,mp=/var/media"}
+    assert system_storages("lxc", container) == ["a", "b"]
+    machine = {"boot": "order=ide2;scsi1;net0", "ide2": "d:iso/a.iso,media=cdrom", "scsi0": "a:1", "scsi1": "b:2"}
+    assert system_storages("qemu", machine) == ["b"]
