@@ -4,8 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, get_args
 
-import msgspec
-
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.activity import store as activity_store
@@ -15,10 +13,10 @@ from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.order_kind import find, to_order
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
+from nanny_ops.control.release_upgrades.readiness_check import StoredReadiness
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.order import Order
-from nanny_ops.protocol.readiness import ReadinessReport
 
 #: Kinds of orders that concern machines.
 KINDS = (*get_args(Kind), "playbook", "rollout", "maintenance")
@@ -78,8 +76,7 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         guest_id = guest.id if guest else ""
         state = order.outcome or stopped.get(order.id, order.status)
         text = ""
-        if order.kind == "readiness" and (stored := (order.result or {}).get("readiness")):
-            checked = msgspec.convert(stored, ReadinessReport)
+        if order.kind == "readiness" and (checked := order.result_as(StoredReadiness).readiness):
             state, text = _READINESS.get(checked.state, checked.state), checked.state_text()
         author, in_batch = authors[order.created_by], bool(order.batch_id)
         named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch, text))

@@ -100,7 +100,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         agents=_shown(tx, active, settings, now),
         hosts=patch_status.assess(tx, active, (), (), now),
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
-        maintenances=[row for row in maintenances if (row.order.result or {}).get("state") in STOPPED],
+        maintenances=[row for row in maintenances if row.state in STOPPED],
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         waits=_waits(tx, person),
         failures=order_history.with_names(tx, failures),

@@ -33,6 +33,6 @@ def first_conflict(view: FleetView, targets: Collection[Target], start: datetime
         fleet = selection.all_candidates(view.tx, team_id) if spans else []
         own = conflict.Targets([item for item in fleet if (item.target, item.node, item.name) in names])
         for schedule, span in spans:
-            if shared := next(own.of(schedule.request), None):
+            if shared := next(own.of(schedule.definition), None):
                 found.append(BusySlot(span.start, span.end, schedule.name, shared.name))
     return min(found, default=None)

@@ -6,7 +6,10 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
+import msgspec
+
 from nanny_ops.control.console.display import duration, plural, short, words
+from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.windows import rhythm
 from nanny_ops.protocol.logic import careful, probe_text, target_key
 from nanny_ops.protocol.order import Order
@@ -84,13 +87,21 @@ def order_label(order: Order) -> str:
     return ORDER_LABELS.get(key, words(order.kind).capitalize())
 
 
+def patch_summary(order: Order) -> PatchSummary:
+    """Return the result of a patch; for an order of another kind, or one without a result, it has only defaults."""
+    if order.kind != "patch" or order.result is None:
+        return PatchSummary()
+    return msgspec.convert(order.result, PatchSummary)
+
+
 def order_result(order: Order) -> str:
     """Say what a completed patch or reboot has done; empty for other orders."""
-    count = (order.result or {}).get("package_count")
+    summary = patch_summary(order)
+    count = summary.package_count
     if order.status == "completed" and count is not None:
         change = "to change" if order.spec.get("mode") == "dry-run" else "changed"
         marks = order.verdict.marks() if order.verdict else []
-        new = (order.result or {}).get("image_count")
+        new = summary.image_count
         images = [f"new images for {plural(new, 'service')}"] if new else []
         return "; ".join([f"{plural(count, 'package')} {change}", *images, *marks])
     return "It has rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""

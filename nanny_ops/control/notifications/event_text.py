@@ -234,7 +234,7 @@ def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | No
         f"On {with_rest(targets, total)}",
     ]
     schedules = schedule_store.page(tx, [team_id], MAX_SCHEDULES, 0, "")[0]
-    runs = [(one.next_at, one.name) for one in schedules if one.next_at and one.request["policy"]["mode"] == "apply"]
+    runs = [(one.next_at, one.name) for one in schedules if one.next_at and one.definition.policy.mode == "apply"]
     at, name = min(runs, default=(None, ""))
     lines.append(f"Next run: {wording.local(at, zone)} ({name})" if at else "No schedule will install them.")
     return Text(

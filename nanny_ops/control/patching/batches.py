@@ -23,7 +23,7 @@ from nanny_ops.control.patching import caveats, cve, options
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.forecast import Forecast, Work
-from nanny_ops.control.patching.spec import PatchSummary
+from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.caveat_store import LOST, of_parents
@@ -106,7 +106,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
             **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
             "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets)
             + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings()
-            + [f"{target.name}: {own_machine.GUEST}" for target, item in orders if item.request.get("last")]
+            + [f"{target.name}: {own_machine.GUEST}" for target, item in orders if item.request_as(PatchSpec).last]
             + ([cve.nobody(request.order)] if request.order.cves and not orders else []),
         },
         skipped=[asdict(skipped) for skipped in (*chosen.skipped, *refused)],

@@ -6,7 +6,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.spec import PatchSpec, UpgradeSpec
 from nanny_ops.control.patching.store import release_upgrade_store
 from nanny_ops.protocol.agents.feature import REPAIR_WAIT
 from nanny_ops.protocol.patch import PatchRequest
@@ -19,7 +19,7 @@ class UpgradePatch(PatchRequest):
 
 def is_upgrade(order: StoredOrder) -> bool:
     """Return whether an order is a release upgrade."""
-    return order.kind == "patch" and bool(order.request.get("release_upgrade"))
+    return order.kind == "patch" and order.request_as(UpgradeSpec).release_upgrade is not None
 
 
 def may_wait(order: StoredOrder) -> bool:

@@ -13,7 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import leases, lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.spec import PatchSpec, UpgradeSpec
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import Status
@@ -23,9 +23,9 @@ from nanny_ops.protocol.text.clock import parse_stamp, stamp
 
 def of(order: StoredOrder) -> RepairWait | None:
     """Return the wait of an order, if a person can still end it."""
-    if order.status != Status.RUNNING or not order.request.get("repair_wait"):
+    if order.status != Status.RUNNING:
         return None
-    return order.request_as(PatchSpec).repair_wait
+    return order.request_as(UpgradeSpec).repair_wait
 
 
 def waiting(tx: Tx, team_id: str) -> list[tuple[StoredOrder, RepairWait]]:
@@ -43,7 +43,9 @@ def refuse_if_waiting(tx: Tx, team_id: str, agent_id: str, target: str) -> None:
 def record(tx: Tx, order: StoredOrder, reported: RepairWait | None, now: datetime) -> StoredOrder:
     """Store the wait that an agent reports, or its end, and announce a new one. Raises ValidationFailed."""
     if reported is None:
-        return _store(tx, order, repair_wait=None) if order.request.get("repair_wait") else order
+        if order.request_as(UpgradeSpec).repair_wait is None:
+            return order
+        return _store(tx, order, repair_wait=None)
     spec = order.request_as(PatchSpec)
     upgrade, decision = spec.release_upgrade, spec.repair_decision
     is_known = spec.repair_wait is not None and spec.repair_wait.number == reported.number

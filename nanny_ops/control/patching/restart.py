@@ -1,5 +1,6 @@
 """Orders to restart a service."""
 
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
@@ -14,6 +15,13 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.restart import RestartRequest, unit_problem
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
+
+
+@dataclass(frozen=True, kw_only=True)
+class RestartSpec:
+    """The stored request of a restart; its time limit is in ``CommonSpec``."""
+
+    unit: str
 
 
 class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
@@ -40,7 +48,7 @@ class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Take the service off those that wait for a restart."""
         if order.outcome == Outcome.OK:
-            status_update.after_restart(tx, order, order.request["unit"], now)
+            status_update.after_restart(tx, order, order.request_as(RestartSpec).unit, now)
 
 
 KIND = RestartKind()

@@ -29,6 +29,8 @@ class PatchSpec(PatchOptions):
     held_back: list[Hold] = field(default_factory=list)
     #: The id of the version that came with its agent, where only that may run; the control plane may not have it.
     node_script: str = ""
+    #: The script that its request has named; empty if it runs the usual one, and in orders before 0.5.0.
+    script_id: str = ""
     #: The dry run that it follows.
     as_shown: str = ""
     dry_run_probes: bool = False
@@ -74,6 +76,14 @@ class PatchSpec(PatchOptions):
     def shown(self) -> dict[str, Any]:
         """Return the fields that both its agent and the API get."""
         return {name: getattr(self, name) for name in (*ALWAYS_STORED, *OPTIONS, "holds")} | {"exclude": self.excluded}
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpgradeSpec:
+    """The fields of :class:`PatchSpec` that tell an upgrade and its wait; an order of any kind can be read as this."""
+
+    release_upgrade: ReleaseUpgrade | None = None
+    repair_wait: RepairWait | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

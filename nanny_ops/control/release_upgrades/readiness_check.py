@@ -1,6 +1,6 @@
 """Orders that check a host or guest for its next release."""
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -17,7 +17,14 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import repair_wait, status_update
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.order import Order
-from nanny_ops.protocol.readiness import TIMEOUT, ReadinessRequest, ReadinessResult
+from nanny_ops.protocol.readiness import TIMEOUT, ReadinessReport, ReadinessRequest, ReadinessResult
+
+
+@dataclass(frozen=True, kw_only=True)
+class StoredReadiness:
+    """The stored result of a check; ``readiness`` is None if the check did not run."""
+
+    readiness: ReadinessReport | None = None
 
 
 class ReadinessKind(OrderKind[ReadinessRequest, ReadinessResult, Order]):

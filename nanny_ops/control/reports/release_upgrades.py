@@ -6,6 +6,7 @@ from datetime import timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.spec import UpgradeSpec
 from nanny_ops.control.patching.store import release_upgrade_store
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.subject import Subject
@@ -27,12 +28,14 @@ def items(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
         verdict = patch_verdict.of(order)
         if verdict.changed is False and not verdict.reason(Outcome.ROLLED_BACK):
             continue
-        is_done = order.outcome == Outcome.OK
+        upgrade = order.request_as(UpgradeSpec).release_upgrade
+        if upgrade is not None and order.outcome == Outcome.OK:
+            status = f"upgraded to Debian {upgrade.to}"
+        else:
+            status = verdict.reasons[0].entry.words
         yield ReportItem(
             name=report_store.guest_of(tx, order.id) or order.target,
-            status=f"upgraded to Debian {order.request['release_upgrade']['to']}"
-            if is_done
-            else verdict.reasons[0].entry.words,
+            status=status,
             tone=verdict.tone,
             lines=[*verdict.lines(), *explanation.lines(tx, order.id)],
             advice=verdict.remedy(order.target, order.id, is_upgrade=True),

@@ -32,7 +32,7 @@ def zone_of(tx: Tx, team_id: str, window_id: str = "") -> tzinfo | None:
     """Return the time zone of a window, else that of most of the team's windows or nodes; None is this machine's."""
     own = window_store.get(tx, window_id) if window_id else None
     windows = [own] if own else window_store.page(tx, [team_id], MAX_WINDOWS, 0)[0]
-    names = [window.request.get("time_zone") or "UTC" for window in windows] or report_store.zones_of_nodes(tx, team_id)
+    names = [window.definition.time_zone or "UTC" for window in windows] or report_store.zones_of_nodes(tx, team_id)
     for name, _ in Counter(names).most_common():
         with suppress(ValidationFailed):
             return find_zone(name)

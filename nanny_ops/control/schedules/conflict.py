@@ -1,10 +1,9 @@
 """Refuse schedules that fit no target, or that would patch a target while the window of another is open."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
-from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
@@ -16,6 +15,7 @@ from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.control.windows.store import Window
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.schedule import ScheduleRequest
 
 
 class Targets:
@@ -28,7 +28,7 @@ class Targets:
             if candidate.guest is not None:
                 self._by_vmid[candidate.guest.vmid].append(candidate)
 
-    def of(self, request: Mapping[str, Any]) -> Iterator[Candidate]:
+    def of(self, request: ScheduleRequest) -> Iterator[Candidate]:
         """Yield those that a schedule selects, whatever their status and updates are today."""
         wanted, unwanted = (replace(select, updates="") for select in selections(request))
         candidates = self._all
@@ -37,15 +37,16 @@ class Targets:
         return selection.matching(candidates, wanted, unwanted)
 
 
-def selections(request: Mapping[str, Any]) -> tuple[Select, Select]:
-    """Return what a stored schedule selects and excludes; a node maintenance selects hosts."""
-    wanted = Select(**request["select"])
-    return replace(wanted, kinds=["host"]) if request["maintenance"] else wanted, Select(**request["exclude"])
+def selections(request: ScheduleRequest) -> tuple[Select, Select]:
+    """Return what a schedule selects and excludes; a node maintenance selects hosts."""
+    if request.maintenance:
+        return replace(request.select, kinds=["host"]), request.exclude
+    return request.select, request.exclude
 
 
 def check_schedule(tx: Tx, schedule: Schedule, now: datetime) -> None:
     """Raise ValidationFailed if the selection fits nothing, and Conflict with the name of another schedule."""
-    targets = list(Targets(selection.all_candidates(tx, schedule.team_id)).of(schedule.request))
+    targets = list(Targets(selection.all_candidates(tx, schedule.team_id)).of(schedule.definition))
     if not targets:
         raise ValidationFailed(
             "select: no target fits. A target must match every field, and hosts need the kind 'host'; compare names "
@@ -63,7 +64,7 @@ def check_window(tx: Tx, window: Window, changed: Occurrences, now: datetime) ->
     if not users or _only_adds_blackouts(occurrence.load(tx, window.id), changed):
         return
     fleet = Targets(selection.all_candidates(tx, window.team_id))
-    targets = {candidate.place: candidate for user in users for candidate in fleet.of(user.request)}
+    targets = {candidate.place: candidate for user in users for candidate in fleet.of(user.definition)}
     others = [other for other in schedule_store.filter_by(tx, team_id=window.team_id) if other.window_id != window.id]
     _check(tx, Targets([*targets.values()]), changed, others, now)
 
@@ -83,7 +84,7 @@ def _only_adds_blackouts(old: Occurrences, new: Occurrences) -> bool:
 def _check(tx: Tx, targets: Targets, occurrences: Occurrences, others: Sequence[Schedule], now: datetime) -> None:
     apart: set[str] = set()
     for other in others:
-        if other.window_id in apart or (shared := next(targets.of(other.request), None)) is None:
+        if other.window_id in apart or (shared := next(targets.of(other.definition), None)) is None:
             continue
         if (overlap := occurrences.find_overlap(occurrence.load(tx, other.window_id), now)) is not None:
             raise Conflict(

@@ -1,8 +1,9 @@
 """Which hosts and guests get their updates from a schedule."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
+from dataclasses import replace
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import tracking
@@ -10,6 +11,8 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.schedule import ScheduleRequest
 
 
 class Cover(NamedTuple):
@@ -23,9 +26,9 @@ def of_team(tx: Tx, team_id: str, now: datetime) -> Cover:
     """Return the targets of the schedules that install updates, are not paused, and will run again."""
     candidates, cover = Targets(selection.all_candidates(tx, team_id)), Cover(set(), {})
     for schedule in schedule_store.filter_by(tx, team_id=team_id):
-        if schedule.request["policy"]["mode"] != "apply":
+        if schedule.definition.policy.mode != "apply":
             continue
-        places = [candidate.place for candidate in candidates.of(schedule.request)]
+        places = [candidate.place for candidate in candidates.of(schedule.definition)]
         if schedule_span.is_paused(schedule, now):
             cover.paused.update(dict.fromkeys(places, schedule.name))
         elif schedule.next_at:
@@ -35,16 +38,16 @@ def of_team(tx: Tx, team_id: str, now: datetime) -> Cover:
 
 def excluded(tx: Tx, team_id: str) -> set[str]:
     """Return the ids of the guests that a schedule's exclusion leaves out, and that no other schedule patches."""
-    requests = [one.request for one in schedule_store.filter_by(tx, team_id=team_id)]
-    requests = [request for request in requests if request["policy"]["mode"] == "apply"]
-    if not any(any(request["exclude"].values()) for request in requests):
+    requests = [one.definition for one in schedule_store.filter_by(tx, team_id=team_id)]
+    requests = [request for request in requests if request.policy.mode == "apply"]
+    if all(request.exclude == Select() for request in requests):
         return set()
     candidates = Targets(selection.all_candidates(tx, team_id))
 
-    def guests(some: Iterable[Mapping[str, Any]]) -> set[str]:
+    def guests(some: Iterable[ScheduleRequest]) -> set[str]:
         return {one.guest.id for request in some for one in candidates.of(request) if one.guest}
 
-    return guests({**request, "exclude": {}} for request in requests) - guests(requests)
+    return guests(replace(request, exclude=Select()) for request in requests) - guests(requests)
 
 
 def resolve_findings(tx: Tx, team_id: str, now: datetime) -> None:

@@ -1,7 +1,6 @@
 """What will not work in the next runs of schedules, with the targets that they would select today."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict
 from datetime import datetime
 from itertools import islice
 
@@ -30,7 +29,7 @@ def of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> list[str]:
 def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[datetime], now: datetime) -> list[str]:
     """Return the warnings of a definition whose window opens at these times."""
     fleet = tx.found(("schedule targets", team_id), lambda: Targets(selection.all_candidates(tx, team_id)))
-    selected = list(fleet.of(asdict(request)))
+    selected = list(fleet.of(request))
     if not selected:
         return [NO_TARGET]
     kinds = ["drain"] if request.maintenance else []

@@ -4,8 +4,6 @@ import uuid
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
-import msgspec
-
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
@@ -21,7 +19,6 @@ from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.image_name import as_package, is_image
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.rollout import RolloutTerms
 
 
 @dataclass(frozen=True)
@@ -70,9 +67,9 @@ def _scheduled(tx: Tx, team_id: str) -> Iterator[tuple[str, PatchTerms, Candidat
     """Yield the name, the terms and each target of the schedules that hold suspects back and have not finished."""
     candidates = Targets(selection.all_candidates(tx, team_id))
     for schedule in schedule_store.filter_by(tx, team_id=team_id):
-        terms = msgspec.convert(schedule.request, RolloutTerms)
+        terms = schedule.definition
         if terms.continues and schedule.start_at:
-            yield from ((schedule.name, terms.policy, target) for target in candidates.of(schedule.request))
+            yield from ((schedule.name, terms.policy, target) for target in candidates.of(terms))
 
 
 def _selects(terms: PatchTerms, row: package_store.Package) -> bool:

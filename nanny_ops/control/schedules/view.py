@@ -11,7 +11,6 @@ from nanny_ops.control.fleet import selection_warning
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import own_window, work
 from nanny_ops.control.schedules import span as schedule_span
-from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence, rhythm
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRun
@@ -38,7 +37,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
     current = occurrences.current(now)
     active = following or (last and last.is_open) or next(occurrences.upcoming(now), None)
     return Schedule(
-        **vars(replace(schedule_terms.restore(schedule), window=occurrences.window.name)),
+        **vars(replace(schedule.definition, window=occurrences.window.name)),
         id=schedule.id,
         window_id=schedule.window_id,
         time_zone=occurrences.zone.key,

@@ -56,7 +56,7 @@ async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> No
     await database.write(calendar_url.seal_stored)  # after an upgrade all are due
     while old := await database.read(lambda tx: window_store.stale_calendar(tx, clock())):
         if window := await database.read(partial(window_store.get, key=old.window_id)):
-            new = await _refresh(database, old, window.request["time_zone"], clock())
+            new = await _refresh(database, old, window.definition.time_zone, clock())
             await database.write(partial(window_service.update_calendar, window=window, old=old, new=new, now=clock()))
 
 

@@ -8,8 +8,6 @@ from itertools import chain, takewhile
 from typing import Protocol
 from zoneinfo import ZoneInfo
 
-import msgspec
-
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.windows import blackout, local_time
 from nanny_ops.control.windows import store as window_store
@@ -182,7 +180,7 @@ def load(tx: Tx, window_id: str) -> Occurrences:
         window = window_store.get(tx, window_id)
         if window is None:
             raise NotFound("The window was deleted.")
-        return Occurrences(msgspec.convert(window.request, WindowRequest), window_store.calendars(tx, window))
+        return Occurrences(window.definition, window_store.calendars(tx, window))
 
     return tx.found(("window", window_id), read)
 

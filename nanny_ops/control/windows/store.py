@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+import msgspec
 from sqlalchemy import bindparam, delete, insert, select, update
 
 from nanny_ops.control.db.database import Tx
@@ -12,6 +13,7 @@ from nanny_ops.control.db.tables.schedule import window_calendars
 from nanny_ops.control.db.tables.schedule import windows as rows
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.window import WindowRequest
 
 #: The position of the calendar that is the start rule; blackout calendars follow.
 START = 0
@@ -31,6 +33,11 @@ class Window:
     created_by: str
     created_at: datetime
     updated_at: datetime
+
+    @property
+    def definition(self) -> WindowRequest:
+        """Return ``request`` as a record."""
+        return msgspec.convert(self.request, WindowRequest)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,7 +103,8 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, name: str = ""
 
 def calendars(tx: Tx, window: Window, *, content: bool = False) -> list[Calendar]:
     """Return the calendars of a window, by default without their files."""
-    if not window.request["calendar"] and not window.request["blackouts"]["calendars"]:
+    definition = window.definition
+    if definition.calendar is None and not definition.blackouts.calendars:
         return []
     columns = [column for column in window_calendars.c if content or column.name != "content"]
     query = select(*columns).where(window_calendars.c.window_id == window.id).order_by(window_calendars.c.position)

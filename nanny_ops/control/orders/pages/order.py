@@ -100,7 +100,7 @@ async def download_orders(visit: AsVisit, query: Wanted) -> Response:
 def _row(row: order_history.NamedOrder) -> tuple[object, ...]:
     order = row.order
     what = (order.id, terms.order_label(order), order.target, row.name, row.node)
-    result = (order.status, order.outcome, (order.result or {}).get("package_count"), order.reason)
+    result = (order.status, order.outcome, terms.patch_summary(order).package_count, order.reason)
     return *what, *result, row.author, order.created_at, order.started_at, order.finished_at, order.parent_id
 
 

@@ -129,12 +129,13 @@ def _of_schedule(own: FailureHistory, others: int) -> str:
 
 def _remainder(patch: StoredOrder, own: FailureHistory, others: int) -> Remainder | None:
     held = own.search.held
+    spec = patch.request_as(PatchSpec)
     # The command that is advised cannot select packages, and must not install more than the failed one would have.
-    is_selective = any(patch.request.get(name) for name in ("only", "cves", "script_id"))
+    is_selective = bool(spec.only or spec.cves or spec.script_id)
     if own.damage or is_selective or not (others and patch.vmid and 0 < len(held) <= MAX_NAMED):
         return None
-    names = dict.fromkeys([*(patch.request.get("exclude") or ()), *(bare_name(name) for name, _ in held)])
-    return Remainder(others, list(names), [name for name in _FLAGS if patch.request.get(name)])
+    names = dict.fromkeys([*spec.exclude, *(bare_name(name) for name, _ in held)])
+    return Remainder(others, list(names), [name for name in _FLAGS if getattr(spec, name)])
 
 
 def _by_hand(patch: StoredOrder, own: FailureHistory, others: int) -> list[str]:

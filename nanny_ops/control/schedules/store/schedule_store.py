@@ -5,12 +5,14 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
+import msgspec
 from sqlalchemy import bindparam, delete, func, insert, select, union_all, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import schedule_runs, windows
 from nanny_ops.control.db.tables.schedule import schedules as rows
 from nanny_ops.control.db.transaction import total_of
+from nanny_ops.protocol.schedule import ScheduleRequest
 
 #: Time by which the clocks of control planes may differ before it counts as a jump back.
 SKEW = timedelta(minutes=1)
@@ -51,6 +53,11 @@ class Schedule:
     prepared_for: datetime | None = None
     paused_until: datetime | None = None
     missed: int = 0
+
+    @property
+    def definition(self) -> ScheduleRequest:
+        """Return ``request`` as a record; its ``window`` is an ID."""
+        return msgspec.convert(self.request, ScheduleRequest)
 
 
 class Figures(NamedTuple):

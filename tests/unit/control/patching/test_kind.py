@@ -18,6 +18,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.patch import PatchRequest
@@ -65,6 +66,14 @@ def test_a_page_can_be_narrowed_by_mode(database: Database, now: datetime) -> No
         lambda tx: order_store.page(tx, "patch", [team_store.DEFAULT], 10, 0, mode="apply")
     )
     assert ([operation.id for operation in found], total) == ([placed.id], 1)
+
+
+@pytest.mark.usefixtures("agent")
+def test_a_patch_remembers_whether_its_request_has_named_the_script(database: Database, now: datetime) -> None:
+    usual, _ = place(database, now)
+    named, _ = place(database, now, replace(ASKED, script_id=usual.script_id))
+    assert usual.request_as(PatchSpec).script_id == ""
+    assert named.request_as(PatchSpec).script_id == usual.script_id
 
 
 def test_guest_os_type_selects_the_script(database: Database, agent: Agent, now: datetime) -> None:

@@ -11,9 +11,8 @@ from nanny_ops.control.patching.failure.suspect_versions import Search
 
 
 def advice(**request: Any) -> list[str]:
-    return next_steps._by_hand(
-        Mock(vmid=101, request=request), FailureHistory(search=Search(blamed=[("shop", "2")])), 3
-    )
+    patch = Mock(vmid=101, request_as=lambda record: record(mode="apply", **request))
+    return next_steps._by_hand(patch, FailureHistory(search=Search(blamed=[("shop", "2")])), 3)
 
 
 def test_the_limits_of_the_failed_patch_are_kept() -> None:
