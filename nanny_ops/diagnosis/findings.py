@@ -11,7 +11,7 @@ from nanny_ops.diagnosis.probes import PROBES
 from nanny_ops.diagnosis.verdict import Verdict
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep, StepResults, TimelineEntry
 from nanny_ops.protocol.logic.opinion import NO_CAUSE, NO_CHECKS
-from nanny_ops.protocol.logic.timeline import LACKING, LEAD, LEAD_PLAN, with_timeline
+from nanny_ops.protocol.logic.timeline import LEAD, LEAD_PLAN, with_timeline
 
 MAX_CAUSES = 6
 MAX_EXAMPLES = 3
@@ -49,13 +49,15 @@ class Findings:
         failed = [(f"trace {printable(trace.name)}", trace.error or "failed") for trace in traces if not trace.success]
         healthy, gaps = self._healthy(), [*self.gaps, *self._inconclusive(), *failed]
         answer = self._found() if self.causes else self._nothing_found(len(healthy), partial)
+        limit = partial or answer.partial
         answer = replace(
             answer,
             ebpf_evidence="\n".join(printable(f"{trace.name}: {trace.summary}") for trace in traces if trace.success),
             healthy=healthy,
             unchecked=_by_reason(gaps),
             unchecked_count=len(dict(gaps)),
-            partial=partial or answer.partial or self._lack(),
+            partial=limit or self._lack(),
+            only_lacks_readings=bool(self.lacked) and not limit,
             leads=[self._as_lead(verdict) for verdict in self._leads()[:MAX_LEADS]],
         )
         entries = [*self.timeline, *self.changes.timeline([(cause.to_cause(), cause.values) for cause in self.causes])]
@@ -63,7 +65,7 @@ class Findings:
 
     def _lack(self) -> str:
         reasons = list(dict.fromkeys(printable(reason).rstrip(".") for reason in self.lacked))[:MAX_EXAMPLES]
-        return f"{LACKING} {'; '.join(reasons)}." if reasons else ""
+        return f"Some readings are lacking, so a cause may be missed: {'; '.join(reasons)}." if reasons else ""
 
     def _leads(self) -> list[Verdict]:
         """Return the observations, without those that add nothing to a cause or to the same line with its change."""

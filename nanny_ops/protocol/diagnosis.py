@@ -158,6 +158,8 @@ class Diagnosis:
     recent_changes: list[str] = field(default_factory=list)
     #: The limit that ended the investigation early; empty if it is complete.
     partial: str = ""
+    #: Whether ``partial`` only names lost readings, on which no cause rests; false in diagnoses before 0.5.0.
+    only_lacks_readings: bool = False
     #: Findings that are not shown to be a cause, the best first.
     leads: list[Cause] = field(default_factory=list)
     #: The most relevant changes on the target and among ``recent_changes``, newest first.

@@ -26,7 +26,6 @@ from nanny_ops.protocol.diagnosis import MODEL_RULE, Diagnosis
 from nanny_ops.protocol.investigation import ProposedAction
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.logic.timeline import LACKING
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.playbook_run import PlaybookRunRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -149,7 +148,7 @@ class Approvals:
 
 
 def _require_confirmed(action: ProposedAction, diagnosis: Diagnosis) -> None:
-    if diagnosis.partial and not diagnosis.partial.startswith(LACKING):
+    if diagnosis.partial and not diagnosis.only_lacks_readings:
         raise Conflict(f"The check is incomplete; nothing was changed. {diagnosis.partial}")
     causes = [cause for cause in diagnosis.causes if action.rule in {cause.rule, MODEL_RULE}]
     if (action.action, action.argument) not in {
@@ -168,5 +167,6 @@ def _approver(tx: Tx, check: StoredOrder) -> Person:
 def _save(tx: Tx, source: StoredOrder, action: ProposedAction) -> ProposedAction:
     actions = investigation_kind.KIND.to_response(source).actions
     actions[action.number - 1] = action
-    order_store.change(tx, source.id, result={**(source.result or {}), "actions": to_builtins(actions)})
+    conclusion = replace(source.result_as(investigation_kind.Conclusion), actions=actions)
+    order_store.change(tx, source.id, result=to_builtins(conclusion))
     return action

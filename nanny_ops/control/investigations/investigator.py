@@ -33,7 +33,6 @@ from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, StepResults
 from nanny_ops.protocol.investigation import TokenUsage
 from nanny_ops.protocol.logic.opinion import leading
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.logic.timeline import LACKING
 from nanny_ops.protocol.operation import ENDED, Ack, Outcome, Status
 
 #: How long after the time limit the results of the last step are awaited; a trace takes up to a minute.
@@ -222,15 +221,14 @@ def _finish(
         "tokens": transcript.tokens,
     }
     # A cause rests on complete readings, so that the lack of another one does not make the answer worse.
-    lacks_readings = diagnosis.partial.startswith(LACKING)
-    is_whole = not diagnosis.partial or (lacks_readings and bool(diagnosis.causes))
+    is_whole = not diagnosis.partial or (diagnosis.only_lacks_readings and bool(diagnosis.causes))
     outcome = {
         Status.COMPLETED: Outcome.OK if is_whole else Outcome.PARTIAL,
         Status.FAILED: Outcome.MODEL_FAILED,
         Status.EXPIRED: Outcome.TIMED_OUT,
     }[status]
     summary = diagnosis.partial or diagnosis.root_cause
-    if leading(diagnosis) or lacks_readings:
+    if leading(diagnosis) or diagnosis.only_lacks_readings:
         summary = f"{diagnosis.root_cause} {diagnosis.partial}"
     reason = plain(" ".join(summary.split()))[:REASON_CAP]
     return lifecycle.move(

@@ -47,8 +47,7 @@ class Planner:
             limit = limit or self._step_limit(transcript)
             return await self.conclude(transcript, limit) if limit else Decision(verdict)
         if self._advisor is None or spec_of(transcript.order).rules_only:
-            partial = self._output_limit(transcript) or _nothing_ran(transcript) or verdict.partial
-            return Decision(replace(verdict, partial=partial))
+            return Decision(_with_gap(verdict, verdict, self._output_limit(transcript) or _nothing_ran(transcript)))
         if limit:
             return await self.conclude(transcript, limit)
         try:
@@ -74,7 +73,7 @@ class Planner:
         decision = await advisor.decide(transcript, verdict, measures, steps_left=steps_left)
         if not isinstance(decision.content, Diagnosis):
             return await self.conclude(transcript, limit) if limit else decision
-        return replace(decision, content=replace(decision.content, partial=limit or verdict.partial))
+        return replace(decision, content=_with_gap(decision.content, verdict, limit))
 
     async def measures(self, transcript: Transcript) -> dict[str, Any]:
         """Return what the probes have measured in the steps of the rules."""
@@ -106,6 +105,13 @@ def _nothing_ran(transcript: Transcript) -> str:
     if not results or any(result.status == "exited" for result in results):
         return ""
     return f"No command ran on the target. {results[0].error}".rstrip()
+
+
+def _with_gap(answer: Diagnosis, of_rules: Diagnosis, limit: str) -> Diagnosis:
+    """Mark an answer as ended by a limit; without one, it is as incomplete as the diagnosis of the rules."""
+    if limit:
+        return replace(answer, partial=limit, only_lacks_readings=False)
+    return replace(answer, partial=of_rules.partial, only_lacks_readings=of_rules.only_lacks_readings)
 
 
 def _time_limit(transcript: Transcript) -> str:

@@ -21,7 +21,6 @@ _OWNER = re.compile(r"[:/](?:vm|subvol)-(\d+)-[^/]*$")
 NAMED = 3
 #: Failures in a row that a reboot of the replication's target explains: Proxmox VE retries after 5, 10 and 15 minutes.
 PASSING_FAILURES = 3
-PRUNE = "nanny-ops snapshot prune"
 
 
 class Shortfall(NamedTuple):
@@ -49,6 +48,13 @@ def obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool
         causes.append(f"has local disks ({', '.join(disk.volume for disk in local)})")
         flags.append("--with-local-disks")
     return " and ".join(causes), " and ".join([*remedies, *([f"use {' '.join(flags)}"] if flags else [])])
+
+
+def is_held_by_our_snapshots(guest: DrainGuest) -> bool:
+    """Return whether snapshots of earlier patches keep a guest from moving, and Proxmox VE has no other objection."""
+    if any(_refusals(guest)):
+        return False
+    return any(name.startswith(PREFIX) for name in _snapshots_in_the_way(guest))
 
 
 def shortfall(guest: DrainGuest, peer: DrainPeer) -> Shortfall | None:
@@ -118,7 +124,7 @@ def _snapshots_in_the_way(guest: DrainGuest) -> list[str]:
 
 
 def _removal(guest: DrainGuest, names: list[str]) -> str:
-    command = f"'{PRUNE} --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
+    command = f"'nanny-ops snapshot prune --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
     ours = [name for name in names if name.startswith(PREFIX)]
     if ours == names:
         return f"remove these snapshots of earlier patches with {command}"

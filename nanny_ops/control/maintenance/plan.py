@@ -4,10 +4,10 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from nanny_ops.control.maintenance.obstacle import (
-    PRUNE,
     Shortfall,
     describe_failure,
     free_memory,
+    is_held_by_our_snapshots,
     local_disks,
     may_recover,
     obstacle,
@@ -133,7 +133,9 @@ def notes(node: MaintenanceNode, reading: ClusterReading) -> list[str]:
         found.append("The rebalancing of HA is off meanwhile.")
     if reading.left_over:
         found.append(f"{LEFT_OVER}: {', '.join(reading.left_over)}.")
-    if any(PRUNE in guest.reason for guest in node.guests):
+    blocked = [guest for guest in running_here(reading) if methods.get(guest.vmid) == "blocked"]
+    is_cluster = reading.votes is not None
+    if is_cluster and any(is_held_by_our_snapshots(guest) for guest in blocked):
         found.append(KEEP_NO_SNAPSHOT)
     return found
 

@@ -12,8 +12,6 @@ MAX_ENTRIES, MAX_OF_KIND = 8, 2
 LEAD = "Possibly intended or unrelated:"
 #: Begins the plan of the first lead, which ends such an answer's own plan.
 LEAD_PLAN = "\nIf the first lead is the problem:\n"
-#: Begins ``partial`` if only some readings were lost; the causes that were found rest on the others.
-LACKING = "Some readings are lacking, so a cause may be missed:"
 #: Earlier releases stored a model's answer only after the leads, behind these words.
 _MODEL_ADDS = " A model adds: "
 _HEADING = "\n\nWhat changed:\n"

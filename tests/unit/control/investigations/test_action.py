@@ -174,5 +174,5 @@ async def test_a_reading_that_timed_out_does_not_hold_back_a_confirmed_action(si
     key = (await site.run()).id
     site.machine = lambda command: machine_output(command) | ({"status": "timeout"} if "/proc/locks" in command else {})
     check = await site.run(approve(site, operator, key, 2).check_id)
-    assert check.diagnosis.partial.startswith("Some readings are lacking")
+    assert check.diagnosis.only_lacks_readings
     assert (check.outcome, bool(site.get(key).actions[1].order_id)) == ("ok", True)
