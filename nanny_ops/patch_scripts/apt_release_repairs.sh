@@ -87,5 +87,6 @@ repair_last() {
     [ -z "$damage" ] || failed_packages "$work/finished" >"$work/failed"
     [ -z "$damage" ] || conclude 100 "dpkg could not finish $damage$(describe_cause "$work/finished")."
     [ -z "$unrepaired" ] || conclude 10 "$unrepaired."
+    [ ! -s "$work/repairs" ] || note repairs
     [ ! -s "$work/repairs" ] || note warning text "Prepared repairs have run: $(sed 's|.*/||' "$work/repairs" | join ', ')."
 }

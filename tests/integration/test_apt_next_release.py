@@ -179,6 +179,7 @@ def test_repairs_run_when_dpkg_stops_and_once_more_with_all_packages_in_place(gu
     assert (code, changed, notes.interrupted) == (0, planned, None), guest.root.said
     assert (guest.root.read("/root/runs"), guest.root.version("nanny-demo-web")) == ("run\nrun\n", "2.0-1")
     assert "Prepared repairs have run: 10-lib, 20-new." in notes.notes
+    assert notes.has_run_repairs
 
 
 def test_a_repair_that_fails_at_last_fails_the_upgrade_with_its_last_line(guest: Guest) -> None:

@@ -13,7 +13,6 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.release import apt_files, leftovers, readiness, repair, trixie
 from nanny_ops.machine.release.facts import Facts
-from nanny_ops.machine.release.repair import REPAIRS_RAN
 from nanny_ops.machine.release.upgrade import HALF_DONE
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import Call
@@ -189,8 +188,8 @@ def test_a_request_of_the_reboot_that_gets_no_answer_is_repeated(play: WaitingPl
 def test_the_logs_are_marked_between_a_repair_and_the_reboot(
     play: WaitingPlay, monkeypatch: pytest.MonkeyPatch, repaired: str, marks: list[list[str]]
 ) -> None:
-    assert REPAIRS_RAN in (PACKAGE / "patch_scripts/apt_release_repairs.sh").read_text()
-    ran = f'nanny-note {{"kind": "warning", "text": "{REPAIRS_RAN}: 50-mail."}}\n'.encode()
+    assert "note repairs\n" in (PACKAGE / "patch_scripts/apt_release_repairs.sh").read_text()
+    ran = b'nanny-note {"kind":"repairs"}\n'
     prepared = replace(FINISHED, done=ended(0, ran + NOTES + LIST))
     play.script = play.installs({"by hand": STOPPED, "prepared": prepared, "not": FINISHED}[repaired])
     play.admin, found = lambda _wait: "continue", []
