@@ -1,12 +1,11 @@
 """Read and change ``control.toml``; the owner's other settings and comments stay."""
 
-import json
-import re
 import tomllib
 from collections.abc import Mapping
 from typing import Any
 
 from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.text import toml_edit
 
 PATH = "/etc/nanny-ops/control.toml"
 
@@ -26,10 +25,7 @@ def changed(text: str, changes: Mapping[str, str | int]) -> str:
     """
     result = text.removeprefix("\ufeff")
     for key, value in changes.items():
-        line = f"{key} = {json.dumps(value)}"
-        old = re.search(rf"(?m)^[ \t]*{key}[ \t]*=[^\r\n]*", result) or re.search(rf"(?m)^#{key} =[^\r\n]*", result)
-        before, after = (result[: old.start()], result[old.end() :]) if old else (result.rstrip("\n") + "\n", "\n")
-        result = before + line + after
+        result = toml_edit.with_setting(result, key, value)
     try:
         fits = tomllib.loads(result) == parse(text) | dict(changes)
     except tomllib.TOMLDecodeError:

@@ -7,13 +7,13 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 
-from nanny_ops.cli.node.join import features, policy_file, toml_edit
+from nanny_ops.cli.node.join import features, policy_file
 from nanny_ops.cli.node.join.step import Step, ask, read, write
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.join import ALLOWANCES, Allowance
 from nanny_ops.protocol.agents.policy import PolicyFeature, has_chosen_scripts
-from nanny_ops.protocol.text import text_file
+from nanny_ops.protocol.text import text_file, toml_edit
 
 #: Restarts of services, and the removal of our snapshots, are part of a patch run.
 _FOR_GUESTS = '"patch", "reboot", "restart", "prune", "investigation"'

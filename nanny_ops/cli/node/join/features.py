@@ -2,11 +2,12 @@
 
 from collections.abc import Collection
 
-from nanny_ops.cli.node.join import policy_file, toml_edit
+from nanny_ops.cli.node.join import policy_file
 from nanny_ops.errors import SettingsError
 from nanny_ops.machine.trust.policy import HOST, Policy
 from nanny_ops.protocol.agents.policy import GUESTS, PolicyFeature
 from nanny_ops.protocol.release_upgrade import OPERATION
+from nanny_ops.protocol.text import toml_edit
 
 
 def allowed_by(rules: Policy) -> dict[PolicyFeature, bool]:

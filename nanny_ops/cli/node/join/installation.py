@@ -1,7 +1,5 @@
 """The agent's package, settings and units on this machine."""
 
-import json
-import re
 import time
 from collections.abc import Iterator, Mapping
 from functools import partial
@@ -9,6 +7,7 @@ from pathlib import Path
 
 from nanny_ops.cli.node.join.step import DEADLINE, Step, must, output_of, read, write
 from nanny_ops.errors import MachineError
+from nanny_ops.protocol.text import toml_edit
 
 PACKAGE, UNIT = "nanny-agent", "nanny-agent.service"
 HOME = Path("/opt/nanny-agent")
@@ -82,15 +81,10 @@ def _write_settings(file: Path, wanted: Mapping[str, str]) -> None:
 
 
 def with_setting(text: str, key: str, value: str) -> str:
-    """Return settings in which a key has a value, in the place of its line or its example; other lines are kept."""
-    name = key.replace("_", "[-_]")
-    active, example = (re.compile(rf"(?im)^{start}{name}[ \t]*=.*$") for start in (r"[ \t]*", "#"))
+    """Return settings in which a key has a value; an empty value turns the setting off."""
     if not value:
-        return active.sub(lambda found: f"#{found[0]}", text)
-    line = f"{key} = {json.dumps(value)}"
-    if place := active.search(text) or example.search(text):
-        return text[: place.start()] + line + text[place.end() :]
-    return f"{text.rstrip()}\n{line}\n".lstrip()
+        return toml_edit.without_setting(text, key)
+    return toml_edit.with_setting(text, key, value)
 
 
 def is_running() -> bool:

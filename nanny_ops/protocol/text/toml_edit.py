@@ -1,6 +1,7 @@
-"""Change single values in the text of a policy; its other lines and all comments stay.
+"""Change single values in the text of settings or of a policy; its other lines stay.
 
-The text must be valid TOML without tables. Keys and entries are matched as a policy is read, regardless of case.
+The text must be TOML without tables. Keys and entries are matched as ``toml_file`` reads them, regardless of case.
+The installer uses this before any library is installed, so it imports only the standard one.
 """
 
 import json
@@ -25,6 +26,24 @@ class _Token:
         return str(tomllib.loads(f"a = {self.text}")["a"] if is_quoted else self.text).strip().lower()
 
 
+def with_setting(text: str, key: str, value: str | int) -> str:
+    """Return the text with the line ``key = value`` in the place of the key's line, of its example, or at the end.
+
+    An example is a line such as ``#port = 8000``. The whole line is replaced, which also mends one that is not valid.
+    For a value that may span lines, use :func:`with_value`.
+    """
+    line = f"{key} = {json.dumps(value)}"
+    place = _line_of(key).search(text) or _line_of(key, start="#").search(text)
+    if place:
+        return text[: place.start()] + line + text[place.end() :]
+    return _with_last_line(text, line)
+
+
+def without_setting(text: str, key: str) -> str:
+    """Return the text in which the line of a key is a comment."""
+    return _line_of(key).sub(lambda found: f"#{found[0]}", text)
+
+
 def has_key(text: str, key: str) -> bool:
     """Return whether the text sets a key."""
     return bool(_value_of(text, key))
@@ -34,8 +53,7 @@ def with_value(text: str, key: str, value: bool | list[str]) -> str:
     """Return the text in which a key has a value; a missing key is added at the end."""
     if found := _value_of(text, key):
         return text[: found[0].start] + json.dumps(value) + text[found[-1].end :]
-    newline = "\n" if text and not text.endswith("\n") else ""
-    return f"{text}{newline}{key} = {json.dumps(value)}\n"
+    return _with_last_line(text, f"{key} = {json.dumps(value)}")
 
 
 def with_entry(text: str, key: str, entry: str) -> str:
@@ -59,6 +77,17 @@ def without_entry(text: str, key: str, entry: str) -> str:
             return text[: before.start] + text[before.end : token.start].rstrip(" ") + text[token.end :]
         return text[: token.start] + text[token.end :]
     return text
+
+
+def _line_of(key: str, start: str = r"[ \t]*") -> re.Pattern[str]:
+    name = key.replace("_", "[-_]")
+    return re.compile(rf"(?im)^{start}{name}[ \t]*=[^\r\n]*")
+
+
+def _with_last_line(text: str, line: str) -> str:
+    if text and not text.endswith("\n"):
+        text += "\n"
+    return f"{text}{line}\n"
 
 
 def _value_of(text: str, key: str) -> list[_Token]:
