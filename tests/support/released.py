@@ -19,6 +19,7 @@ RELEASED = {
     "0.3.0+2": "4420c80f80d7973001d4e06e7fb2916ec8e04d24",
     "0.4.0": "0975c37e9265b4bc4fbc8950a788cf7287f2d3e1",
 }
+LAST_RELEASE = list(RELEASED)[-1]
 #: Seconds for a build, which may have to download its libraries.
 BUILD = 1200
 #: Runs a module as ``python -m``. 0.1.0 unpacks its own collection with a filter, which Python has only from 3.11.4.
@@ -64,7 +65,7 @@ def build(tree: Path, target: Path, module: str, *options: str) -> None:
 def main(target: str) -> None:
     """Build the agent's package of the last release, for the Molecule scenario ``upgrade_from_previous``."""
     with tempfile.TemporaryDirectory() as scratch:
-        build(export(list(RELEASED)[-1], Path(scratch) / "source"), Path(target).resolve(), "package")
+        build(export(LAST_RELEASE, Path(scratch) / "source"), Path(target).resolve(), "package")
 
 
 if __name__ == "__main__":

@@ -63,6 +63,8 @@ def turns(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS) -> list[
 
 def in_turn(all_turns: Sequence[list[Shard]], commits: int) -> list[Shard]:
     """Return the turn of a commit. The length of its history decides, since CI can write nothing back."""
+    if not all_turns:
+        return []
     return all_turns[commits % len(all_turns)]
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import pytest
 
 from tests.support import durations
-from tests.support.released import RELEASED
+from tests.support.released import LAST_RELEASE
 from tests.support.shards import shard_of
 
 #: The Debians of whole machines.
@@ -23,7 +23,6 @@ NIGHT = (
     "tests/machines/test_verdicts.py",
     "tests/machines/test_wordpress_nights.py",
 )
-LAST_RELEASE = list(RELEASED)[-1]
 #: A promise to users -> the test that proves it in every run of CI, even if the rest of its file is in a shard.
 PROMISES = {
     "the last release is upgraded with its data": (

@@ -254,7 +254,7 @@ def _to_responses(tx: Tx, resources: Sequence[Thing], now: datetime) -> list[dic
 
 
 def _without_upkeep(resources: Sequence[Thing], sources: Sources) -> list[dict[str, Any]]:
-    return [{**_task_row(resource, sources), **source(resource, sources)} for resource in resources]
+    return [{**_fields_by_kind(resource, sources), **source(resource, sources)} for resource in resources]
 
 
 def _for_export(found: Sequence[ExportedGuest], sources: Sources) -> Iterator[GuestReading]:
@@ -270,7 +270,7 @@ def _for_export(found: Sequence[ExportedGuest], sources: Sources) -> Iterator[Gu
         )
 
 
-def _task_row(resource: Thing, sources: Sources) -> dict[str, Any]:
+def _fields_by_kind(resource: Thing, sources: Sources) -> dict[str, Any]:
     match resource:
         case proxmox_store.Cluster():
             return _cluster(resource, sources)

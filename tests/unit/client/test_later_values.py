@@ -8,7 +8,9 @@ from nanny_ops.cli.operator.patching.readiness_view import check_lines
 from nanny_ops.client.response import record
 from nanny_ops.protocol.finding import FindingGap
 from nanny_ops.protocol.investigation import ProposedAction
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.readiness import Check, ReadinessReport
+from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest
 from nanny_ops.protocol.user import LeftBehind
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -39,6 +41,17 @@ def test_an_unknown_kind_that_an_account_left_behind_is_named(capsys: pytest.Cap
     item = record(LeftBehind, {"kind": LATER, "id": "i", "name": "n", "team_id": "t", "user_id": "u"})
     left_behind.report([item])
     assert LATER in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("option", ["reboot", "halt_on"])
+def test_an_unknown_rule_of_a_plan_is_named(option: str) -> None:
+    place = {"target": "lxc:101", "name": "web", "node": "pve1", "services": [], "protection": "none"}
+    updates = {"packages": [], "dry_run_at": None, "reboot": "no", "estimate_seconds": 0, "estimate_source": "default"}
+    targets = [record(PlannedTarget, place | updates)] * 2
+    ring = PlannedRing(name="all", concurrency=1, bake_seconds=0, error_budget=0, accept=[], targets=targets)
+    request = record(RolloutRequest, {"policy": {"mode": "apply"}, option: LATER})
+    plan = RolloutPlan(hash="", request=request, rings=[ring], skipped=[], estimate_seconds=0, estimated_end=None)
+    assert LATER in " ".join(plan_words.describe(plan))
 
 
 def test_a_verdict_of_an_unknown_level_does_not_pass_for_a_success() -> None:

@@ -15,11 +15,10 @@ import pytest
 from nanny_ops.machine.interface.verbs import JobResult
 from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.supervisor import Supervisor
-from tests.support.released import RELEASED
+from tests.support.released import LAST_RELEASE, RELEASED
 
 pytestmark = pytest.mark.process
 RECORDED = Path(__file__).with_name("released_jobs")
-LAST = list(RELEASED)[-1]
 
 
 def begun_by(version: str, tmp_path: Path) -> Path:
@@ -60,19 +59,19 @@ def test_the_job_of_a_released_agent_gets_its_health_check(tmp_path: Path, versi
 
 
 def test_a_begun_job_whose_order_was_changed_is_not_continued(tmp_path: Path) -> None:
-    directory = begun_by(LAST, tmp_path)
+    directory = begun_by(LAST_RELEASE, tmp_path)
     file = directory / "order.json"
     file.write_text(file.read_text().replace('"timeout_seconds": 20', '"timeout_seconds": 21'))
     assert end(directory).outcome == "unknown"
 
 
 def test_a_job_of_a_later_release_is_continued_if_its_new_option_is_off(tmp_path: Path) -> None:
-    directory = begun_by(LAST, tmp_path)
+    directory = begun_by(LAST_RELEASE, tmp_path)
     add_to_plan(directory, of_a_later_release=False)
     assert end(directory).outcome == "ok"
 
 
 def test_a_job_of_a_later_release_is_not_continued_if_its_new_option_is_on(tmp_path: Path) -> None:
-    directory = begun_by(LAST, tmp_path)
+    directory = begun_by(LAST_RELEASE, tmp_path)
     add_to_plan(directory, of_a_later_release=True)
     assert end(directory).outcome == "unknown"

@@ -51,6 +51,10 @@ def test_a_shard_that_is_too_long_or_has_no_duration_is_in_no_turn() -> None:
     assert selection.turns(took(one=1.5, three=0.1), SOME) == [[THREE]]
 
 
+def test_a_commit_takes_no_shard_if_none_fits() -> None:
+    assert selection.in_turn(selection.turns(took(one=1.5), SOME), 100) == []
+
+
 def test_successive_commits_take_every_shard_that_fits_once() -> None:
     recorded = passes.read()
     turns = selection.turns(recorded)
