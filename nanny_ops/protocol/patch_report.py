@@ -31,6 +31,8 @@ LATENT = frozenset({"disabled", "cannot_start"})
 LeftIn = Literal["", "running", "stopped", "frozen", "gone", "unknown"]
 #: Packages that are named as keeping another one back.
 MAX_OBSTACLES = 5
+#: Addresses of a name server that are reported.
+MAX_DNS_ADDRESSES = 32
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -268,6 +270,8 @@ class PatchReport:
     watch: Watch | None = None
     #: Why the health check could not read the target; empty if it could, and null if the job has not tried.
     unreadable: Sentence | None = None
+    #: The addresses beside loopback on which the target listened on port 53 before the job; null if it has not looked.
+    dns_addresses: Annotated[list[Word], MaxLen(MAX_DNS_ADDRESSES)] | None = None
     #: After a bad result of the probes: what the failing services said, and the likeliest packages first.
     evidence: Annotated[list[SavedEvidence], MaxLen(MAX_EVIDENCE)] = field(default_factory=list)
     suspects: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
@@ -302,6 +306,8 @@ class PatchReport:
     left_in: LeftIn = ""
     #: Snapshots with a nanny-ops name but without a record; they are never removed.
     strays: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    #: What to do about a lock that the failed removal of a snapshot has left on the guest; empty without one.
+    lock_left: Annotated[str, MaxLen(4096)] = ""
     #: nanny-ops snapshots that this job removed, its own and old ones, and backups that made room for its own.
     removed: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: Further notes, such as warnings of the script.

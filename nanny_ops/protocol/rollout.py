@@ -196,6 +196,8 @@ class PlannedTarget:
     lacks: list[str] = field(default_factory=list)
     #: With ``update_images``: the services whose images may have updates.
     images: list[PlannedImage] = field(default_factory=list)
+    #: Whether it is a name server of other machines, and so is patched while no other target is.
+    serves_dns: bool = False
 
     @property
     def image_updates(self) -> list[str]:

@@ -211,8 +211,7 @@ def each_command_of_the_readme_has_something_to_show(demo: Demo) -> None:
 
 
 def each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo: Demo) -> None:
-    # Not the guest of the dry run: a poll during its reboot shows a guest as stopped until the next one.
-    demo.output("reboot mail1 --yes")
+    demo.output("reboot web1 --yes")
     demo.output("patch 101 --dry-run")  # the newest order has succeeded, and has an output
     add = "user add --email viewer@example.com --role viewer --team default --password-stdin"
     assert call(add, demo.environ, stdin="correct horse battery staple\n").code == 0

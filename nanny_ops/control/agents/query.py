@@ -23,10 +23,14 @@ TOPIC = "questions"
 
 @dataclass
 class Recorded:
-    """The agents that a step places orders for, and those whose policy forbids one, with the time of that report."""
+    """What a step has relied on that agents may know better by now."""
 
+    #: The agents that it places orders for.
     ordered: set[str] = field(default_factory=set)
+    #: The agents whose policy forbids an order, each with the time of that report.
     forbidden: dict[str, datetime] = field(default_factory=dict)
+    #: By team, the scopes with a guest that it has left out for its status.
+    not_running: dict[str, set[str]] = field(default_factory=dict)
 
 
 _RECORDED: ContextVar[Recorded | None] = ContextVar("noted", default=None)
@@ -53,6 +57,12 @@ def record_forbidden(agent: Agent, reported_at: datetime) -> None:
     """Record that the policy reported at this time forbids an order, if the agent supports queries."""
     if (noted := _RECORDED.get()) is not None and QUESTIONS in agent.features:
         noted.forbidden[agent.id] = reported_at
+
+
+def record_not_running(team_id: str, scope: str) -> None:
+    """Record that a guest of a cluster or standalone host is left out, since it was not running at the last reading."""
+    if (noted := _RECORDED.get()) is not None:
+        noted.not_running.setdefault(team_id, set()).add(scope)
 
 
 def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None:

@@ -6,7 +6,7 @@ needs a limit: an agent may be unable to read, and a clock that is set back leav
 """
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.agents import query as query_service
@@ -33,7 +33,7 @@ def ask(tx: Tx, team_id: str, scope: str, now: datetime) -> None:
 
     All agents of a cluster are asked, since a guest counts as moved only once its old and its new node have said so.
     """
-    agent_ids = set(_askable(tx, team_id, [scope], now))
+    agent_ids = set(askable(tx, team_id, [scope], now))
     asked = reading_store.asked_between(tx, agent_ids, now - PAUSE, now)
     query_service.ask(tx, agent_ids - asked, "proxmox", now)
 
@@ -62,39 +62,32 @@ def read_since(tx: Tx, scope: str, vmid: int, since: datetime) -> bool:
     return last.usage is not None and usage.guest_key(guest.kind, vmid) in series.unpack(last.usage).keys
 
 
-async def read_now(
-    database: Database,
-    clock: Callable[[], datetime],
-    team_id: str,
-    scopes: Collection[str],
-    seconds: float,
-    is_connected: Callable[[str], bool] = lambda _agent_id: True,
-) -> None:
-    """Have some scopes read, the first ones if they are many, and wait at most ``seconds`` for the answers.
+def askable(tx: Tx, team_id: str, scopes: Sequence[str], now: datetime) -> list[str]:
+    """Return the agents of some scopes that would answer a question; of many, those of the first scopes.
 
-    Agents that are silent, have no stream or do not support questions are not waited for.
+    Agents that are silent, do not read Proxmox VE or are of a release without questions are left out.
     """
-    since = clock()
-    askable = await database.read(lambda tx: _askable(tx, team_id, scopes, since))
-    asked = [agent_id for agent_id in askable if is_connected(agent_id)][:MAX_ASKED]
-    if not asked:
+    rank = {scope: number for number, scope in enumerate(scopes[:MAX_ASKED])}
+    agents = agent_store.in_scopes(tx, [team_id], list(rank))
+    able = [agent.id for agent in agents if QUESTIONS in agent.features and not is_silent(agent, now)]
+    reporters = inventory_store.reporters_by_agent(tx, able)
+    return sorted(reporters, key=lambda agent_id: rank.get(reporters[agent_id].scope, len(rank)))[:MAX_ASKED]
+
+
+async def ask_and_wait(
+    database: Database, clock: Callable[[], datetime], agent_ids: Collection[str], seconds: float
+) -> None:
+    """Ask agents to read Proxmox VE now, and wait until all have answered, but at most ``seconds``."""
+    if not agent_ids:
         return
-    await database.write(lambda tx: query_service.ask(tx, asked, "proxmox", since))
+    since = clock()
+    await database.write(lambda tx: query_service.ask(tx, agent_ids, "proxmox", since))
     monotonic = asyncio.get_running_loop().time
     until = monotonic() + seconds
     while monotonic() < until:  # it polls, since another control plane may get the answers
-        if await database.read(lambda tx: _have_answered(tx, asked, since)):
+        if await database.read(lambda tx: _have_answered(tx, agent_ids, since)):
             return
         await asyncio.sleep(POLL_INTERVAL)
-
-
-def _askable(tx: Tx, team_id: str, scopes: Collection[str], now: datetime) -> list[str]:
-    """Return the agents that read Proxmox VE and would answer a question, in the order of their scopes."""
-    rank = {scope: number for number, scope in enumerate(scopes)}
-    agents = agent_store.in_scopes(tx, [team_id], list(scopes)[:MAX_ASKED])
-    able = [agent for agent in agents if QUESTIONS in agent.features and not is_silent(agent, now)]
-    reporters = inventory_store.reporters_by_agent(tx, [agent.id for agent in able])
-    return sorted(reporters, key=lambda agent_id: rank.get(reporters[agent_id].scope, len(rank)))
 
 
 def _have_answered(tx: Tx, agent_ids: Collection[str], since: datetime) -> bool:

@@ -3,6 +3,7 @@
 import re
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import guest_status
 from nanny_ops.control.fleet.store import fact_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.protocol.pve.guest import agent_lacks
@@ -38,6 +39,8 @@ def reason(line: fact_store.Fact, guest: Guest) -> str:
 
 def _reason(tx: Tx, guest: Guest) -> str:
     line, guest_agent = _line(tx, guest), guest.body.get("guest_agent") or {}
+    if guest.status == guest_status.UNKNOWN:
+        return guest_status.without_status(guest.node)
     if guest.status != "running":
         return "Its guest agent reports it while the machine runs; start the machine first."
     if line is not None and line.state == "forbidden":

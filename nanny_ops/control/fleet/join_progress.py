@@ -7,7 +7,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import agent_problem, patch_status
+from nanny_ops.control.fleet import agent_problem, guest_status, patch_status
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store import agent_problem_store, selection_store
 from nanny_ops.protocol.agents.join import FirstCheck, JoinedAgent, JoinProgress
@@ -28,7 +28,8 @@ def load(tx: Tx, caller: HostAgent, now: datetime, *, checks: bool) -> JoinProgr
     rows = [_check(found[agent.id], agent.hostname, nodes.get(agent.id, ""), None, off) for agent in agents]
     for guest in guests:
         obstacle = "Its node has no agent." if guest.node not in nodes.values() else ""
-        obstacle = obstacle or ("" if guest.status == "running" else "It is not running.")
+        if not obstacle and guest.status != "running":
+            obstacle = guest_status.not_running(guest.status, guest.node)
         rows.append(_check(found[guest.id], guest.name, guest.node, guest.vmid, obstacle or off))
     joined = [
         JoinedAgent(

@@ -6,10 +6,11 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from functools import cache
 
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import missing_agent
+from nanny_ops.control.fleet import guest_status, missing_agent
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
@@ -27,6 +28,8 @@ FAMILIES = {
     **dict.fromkeys(("opensuse", "opensuse-leap", "opensuse-tumbleweed", "sles"), "suse"),
     "archlinux": "arch",
 }
+#: The reasons for which a guest is left out only because of its status.
+FOR_STATUS = frozenset({"stopped", "unknown"})
 #: Common aliases of families.
 DISTRIBUTION_ALIASES = {"rhel": "redhat", "archlinux": "arch", "opensuse": "suse"}
 
@@ -92,29 +95,37 @@ def choose(
     unwanted: Select,
     *,
     start_stopped: bool,
+    can_wait: bool = False,
     places: Collection[tuple[str, str]] | None = None,
     scopes: Collection[str] | None = None,
 ) -> SelectionResult:
     """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
 
+    With ``can_wait``, a guest that is down only for a moment is a target too, as for a rollout, which waits for it.
     ``places`` narrows them down, since several clusters may have the same VMID. With ``scopes``, the agents of other
     scopes are not read, so that their hosts are left out and their guests have no agent.
     """
     ranges, excluded_ranges = _ranges("select", wanted), _ranges("exclude", unwanted)
     found, excludes = SelectionResult([], []), _has_criteria(unwanted)
     rebooting = cache(lambda: selection_store.rebooting(tx, team_id))
+    down = cache(lambda: selection_store.down_guests(tx, team_id))
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
         if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
         reason = _skip_reason(tx, candidate, wanted, start_stopped=start_stopped)
-        if reason and reason[0] == "stopped" and candidate.place in rebooting():
-            reason = _skip_reason(tx, candidate, wanted, start_stopped=True)
+        if reason and reason[0] == "stopped":
+            state = down().get(candidate.place)
+            is_interrupted = can_wait and state is not None and bool(guest_status.interruption(state))
+            if is_interrupted or candidate.place in rebooting():
+                reason = _skip_reason(tx, candidate, wanted, start_stopped=True)
         if excludes and _matches_any(candidate, unwanted, excluded_ranges):
             reason = ("excluded", "It matches an exclusion.")
         if reason is None:
             found.targets.append(candidate)
-        else:
-            found.skipped.append(skipped(candidate, *reason))
+            continue
+        found.skipped.append(skipped(candidate, *reason))
+        if reason[0] in FOR_STATUS:
+            query_service.record_not_running(team_id, candidate.place[0])
     return found
 
 
@@ -275,6 +286,8 @@ def _skip_reason(tx: Tx, candidate: Candidate, wanted: Select, *, start_stopped:
             return "template", "It is a template; nothing runs in it."
         if guest.unknown_since is not None:
             return "unknown", "Its status is unknown."
+        if guest.status == guest_status.UNKNOWN and not start_stopped:
+            return "unknown", guest_status.without_status(guest.node)
         if guest.status != "running" and not start_stopped:
             return "stopped", f"It is {guest.status}; with start_stopped it is started for the order and stopped again."
     if candidate.agent is None:

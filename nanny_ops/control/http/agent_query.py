@@ -1,4 +1,4 @@
-"""Place orders by the agents' current policies, not by those reported minutes ago."""
+"""Place orders by the agents' current policies and the guests' current status, not by reports from minutes ago."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
@@ -8,24 +8,30 @@ from typing import TypeVar
 
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.http.services import Services
-from nanny_ops.errors import Conflict
+from nanny_ops.errors import Conflict, ValidationFailed
 
 T = TypeVar("T")
 #: Seconds to wait for an agent's answer, and between two polls for it.
 TIMEOUT, POLL_INTERVAL = 5.0, 0.1
 
 
-class _PolicyRefusal(Exception):
-    def __init__(self, reported_at: dict[str, datetime]) -> None:
+class _Outdated(Exception):
+    """A step has refused something because of reports that may be outdated; raising it undoes what the step wrote."""
+
+    def __init__(self, policies: dict[str, datetime], readers: list[str]) -> None:
         super().__init__()
-        self.reported_at = reported_at
+        #: The agents to ask for their policy, each with the time of its last one, and those to ask for a reading.
+        self.policies = policies
+        self.readers = readers
 
 
 async def place(control: Services, step: Callable[[Tx], T]) -> T:
     """Run a step that places orders and return its result.
 
     If a reported policy forbids one, its agent is asked for the current policy and the step is run again.
+    Likewise Proxmox VE is read again before a guest is left out for its status.
     Agents that lack a privilege are asked to check their privileges again, without waiting for them.
     """
 
@@ -50,20 +56,31 @@ async def _run(
         with query_service.recording() as noted:
             try:
                 found = step(tx)
-            except Conflict:
-                if noted.forbidden and not final:
-                    raise _PolicyRefusal(noted.forbidden) from None
+            except (Conflict, ValidationFailed):  # the latter if no target is left
+                if not final:
+                    _require_current(control, tx, noted)
                 raise
-        if noted.forbidden and not final:
-            raise _PolicyRefusal(noted.forbidden)
+        if not final:
+            _require_current(control, tx, noted)
         finish(tx, noted.ordered)
         return found
 
     try:
         return await run(partial(attempt, final=False))
-    except _PolicyRefusal as error:
-        await _await_policies(control, error.reported_at)
+    except _Outdated as error:
+        readings = fresh_reading.ask_and_wait(control.database, control.clock, error.readers, TIMEOUT)
+        await asyncio.gather(_await_policies(control, error.policies), readings)
     return await run(partial(attempt, final=True))
+
+
+def _require_current(control: Services, tx: Tx, noted: query_service.Recorded) -> None:
+    """Raise _Outdated if a step has refused something of which an agent may know better."""
+    readers: list[str] = []
+    for team_id, scopes in noted.not_running.items():
+        askable = fresh_reading.askable(tx, team_id, sorted(scopes), control.clock())
+        readers += [agent_id for agent_id in askable if control.streams.is_connected(agent_id)]
+    if noted.forbidden or readers:
+        raise _Outdated(noted.forbidden, readers) from None
 
 
 def _request_rights_check(control: Services, tx: Tx, ordered: Collection[str]) -> None:
@@ -78,6 +95,8 @@ def _request_rights_check(control: Services, tx: Tx, ordered: Collection[str]) -
 
 async def _await_policies(control: Services, reported_at: dict[str, datetime]) -> None:
     """Ask agents for their policies and wait until all have answered or the timeout expires."""
+    if not reported_at:
+        return
     await control.database.write(lambda tx: query_service.ask(tx, reported_at, "policy", control.clock()))
     left, until = set(reported_at), asyncio.get_running_loop().time() + TIMEOUT
     while left and asyncio.get_running_loop().time() < until:

@@ -9,7 +9,7 @@ from nanny_ops.control.applications import result as image_result
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import old_qemu
+from nanny_ops.control.fleet import name_server, old_qemu
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
@@ -145,6 +145,8 @@ def _report_fields(report: PatchReport | None) -> dict[str, Any]:
     fields["left"] = len(report.left)
     if report.watch is not None and (report.watch.asked or report.watch.only_running):
         fields["asked"], fields["only_running"] = report.watch.asked[:MAX_ITEMS], report.watch.only_running[:MAX_ITEMS]
+    if report.dns_addresses is not None:
+        fields[name_server.LISTENS] = report.dns_addresses
     if report.unreadable is not None:
         fields["unreadable"] = report.unreadable[:MAX_TEXT]
     return fields if report.system is None else {**fields, "system": asdict(report.system)}

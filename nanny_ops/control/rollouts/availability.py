@@ -1,7 +1,7 @@
 """Whether a host or guest may go down now: its services keep their other members, and its cluster keeps quorum.
 
 A target counts as down while it is patched or rebooted, since packages restart services. The guests of a rebooting node
-count as down. Unknown counts as down.
+count as down. Unknown counts as down. A guest that serves DNS goes down alone, since the others need it to patch.
 """
 
 import re
@@ -14,9 +14,11 @@ from typing import Literal
 
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import guest_status
+from nanny_ops.control.fleet.name_server import NameServers
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
-from nanny_ops.control.fleet.store.selection_store import cached_summaries
+from nanny_ops.control.fleet.store.selection_store import DownGuest, cached_summaries, down_guests
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
@@ -82,6 +84,7 @@ class Availability:
         self._members: dict[Place, list[Candidate]] = {}
         self._by_service: dict[str, dict[str, list[Candidate]]] = {}
         self._services: dict[Place, list[str]] = {}
+        self._name_servers = NameServers(tx, team_id)
 
     def scope(self, key: str) -> Scope:
         """Return a cluster or a standalone host."""
@@ -124,11 +127,24 @@ class Availability:
             return "not responding" if is_silent(machine.agent, self._now) else ""
         if machine.guest.unknown_since is not None:
             return "in an unknown state"
+        if machine.guest.status == guest_status.UNKNOWN:
+            return f"in an unknown state (check pvestatd on {machine.node})"
         return "" if machine.guest.status == "running" else machine.guest.status
 
+    def interruption(self, machine: Candidate) -> str:
+        """Return why a guest is down only until a backup, a migration or HA starts it again; empty if it is not."""
+        if machine.guest is None or machine.guest.status == "running" or machine.guest.unknown_since is not None:
+            return ""
+        down = self._down_guests.get(machine.place)
+        return guest_status.interruption(down) if down else ""
+
+    def serves_dns(self, machine: Candidate) -> bool:
+        """Return whether a guest is a name server of other machines."""
+        return self._name_servers.includes(machine)
+
     def is_off(self, machine: Candidate) -> bool:
-        """Return whether a guest is stopped, and no order is at work that will start it again."""
-        return self.down_reason(machine) == "stopped" and not self._is_busy(machine)
+        """Return whether a guest is stopped, and nothing is at work that may start it again."""
+        return self.down_reason(machine) == "stopped" and not self._is_busy(machine) and not self.interruption(machine)
 
     def obstacle(self, machine: Candidate, step: str) -> Obstacle | None:
         """Return why a target may not be patched or rebooted now."""
@@ -141,9 +157,12 @@ class Availability:
                 return Obstacle("permanent", f"The release upgrade of {other.name} waits for a repair.")
             if self._is_busy(other):
                 return Obstacle("busy", f"{other.name} is being patched or rebooted.")
+        if reason := self.interruption(machine):
+            return Obstacle("fault", reason)
         if step == "reboot" and (found := self.reboot_obstacle(machine)):
             return found
-        return next(filter(None, map(self.service_obstacle, affected)), None)
+        found = next(filter(None, map(self.service_obstacle, affected)), None)
+        return found or self._dns_obstacle(machine, affected)
 
     def reboot_obstacle(self, machine: Candidate) -> Obstacle | None:
         """Return why a host cannot be rebooted without the loss of a service or of quorum; None for a guest."""
@@ -175,6 +194,27 @@ class Availability:
                 is_broken = other.place in self._broken or self._awaits_repair(other)
                 if state := self.down_reason(other) or ("broken" if is_broken else ""):
                     return Obstacle("fault", f"{other.name}, another member of {service}, is {state}.")
+        return None
+
+    def _dns_obstacle(self, machine: Candidate, affected: Sequence[Candidate]) -> Obstacle | None:
+        """Return why a step must wait so that a name server is down alone; ``affected`` is what the step takes down.
+
+        Only steps that are under way are waited for, and those wait for no other, so nothing can deadlock. The name
+        server gets its turn at the latest when the rest of its ring has ended.
+        """
+        own = {machine.place, *(one.place for one in affected)}
+        # An upgrade that waits for a repair may do so for hours, and holds up only the members of its services.
+        others = {place: step for place, step in self._busy.items() if step != availability_store.REPAIR}
+        busy = [other for place in others if place not in own and (other := self.find(place))]
+        if not busy:
+            return None
+        for other in busy:
+            for down in self._affected(other, others[other.place]):
+                if self.serves_dns(down):
+                    return Obstacle("busy", f"{down.name} serves DNS, and is being patched or rebooted.")
+        for down in affected:
+            if self.serves_dns(down):
+                return Obstacle("busy", f"{down.name} serves DNS, and goes down only while no other target is patched.")
         return None
 
     def _quorum_obstacle(self, host: Candidate) -> Obstacle | None:
@@ -246,6 +286,10 @@ class Availability:
             for tag in tags:
                 found.setdefault(tag.lower(), set()).add(scope)
         return found
+
+    @cached_property
+    def _down_guests(self) -> dict[Place, DownGuest]:
+        return down_guests(self._tx, self._team_id)
 
     @cached_property
     def _busy_in_rollouts(self) -> list[Target]:

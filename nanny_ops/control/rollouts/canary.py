@@ -15,6 +15,7 @@ TAG, PRODUCTION = "canary", frozenset({"prod", "production"})
 TAGGED = f"The tag {TAG} chose it."
 SPARE = "It has updates, and is neither tagged prod nor under HA."
 NO_SPARE = f"All that have updates are tagged prod, under HA or hosts; to choose one yourself, tag it {TAG}."
+ONLY_DNS = f"It serves DNS, but no other target with updates fits; to choose one yourself, tag it {TAG}."
 NO_UPDATES = "No target is known to have updates; the canary is chosen again for each run."
 NO_FIT = "It has no known updates, but those that have some are in doubt, locked or offline."
 
@@ -35,24 +36,36 @@ def choose(
         return {target.place: TAGGED for target in tagged}
     wanted = Counter(package.name for target in targets for package in plans[target.place].packages or ())
 
-    def rank(target: Candidate) -> tuple[bool, bool, bool, bool, int, int]:
+    def rank(target: Candidate) -> tuple[bool, bool, bool, bool, bool, int, int]:
         plan = plans[target.place]
         tried = sum(wanted[package.name] for package in plan.packages or ())
         is_safe, vmid = plan.protection == "snapshot", target.guest.vmid if target.guest else 0
-        return _is_spare(tx, target), TAG in target.tags, plan.packages is None, is_safe, tried, -vmid
+        # If a name server breaks, every machine suffers.
+        return (
+            not plan.serves_dns,
+            _is_spare(tx, target),
+            TAG in target.tags,
+            plan.packages is None,
+            is_safe,
+            tried,
+            -vmid,
+        )
 
     best = max(due or ready, key=rank, default=None)
     if best is None:
         return {}
     if not due:
         return {best.place: NO_FIT if any(plans[target.place].has_updates for target in targets) else NO_UPDATES}
+    if plans[best.place].serves_dns:
+        return {best.place: ONLY_DNS}
     return {best.place: SPARE if _is_spare(tx, best) else NO_SPARE}
 
 
 def _delays(tx: Tx, target: Candidate, now: datetime) -> tuple[bool, bool]:
-    """Return whether the target's agent is silent, and whether Proxmox VE has locked the target."""
+    """Return whether the target's agent is silent, and whether the target is locked, or down until HA starts it."""
     agent, guest = target.agent, _guest(tx, target)
-    return agent is None or bool(agent.last_seen and is_silent(agent, now)), bool(guest and guest.lock)
+    is_held = guest is not None and bool(guest.lock or (guest.status != "running" and guest.body.get("ha_state")))
+    return agent is None or bool(agent.last_seen and is_silent(agent, now)), is_held
 
 
 def _is_spare(tx: Tx, target: Candidate) -> bool:

@@ -101,6 +101,7 @@ class Planner:
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
             lacks=self._lacks(machine),
             images=images,
+            serves_dns=policy.mode == "apply" and self.fleet.serves_dns(machine),
         )
         return Target(
             "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
@@ -225,7 +226,8 @@ class Planner:
     def _reboot(
         self, machine: Candidate, packages: list[PlannedPackage] | None, *, required: bool | None
     ) -> Literal["yes", "no", "unknown"]:
-        if self._terms.reboot == "never" or self.fleet.down_reason(machine) == "stopped":
+        is_stopped = self.fleet.down_reason(machine) == "stopped" and not self.fleet.interruption(machine)
+        if self._terms.reboot == "never" or is_stopped:
             return "no"
         patterns = CORE if machine.kind == "lxc" else CORE + KERNELS
         if (
@@ -263,14 +265,18 @@ def estimate_end(
 ) -> datetime | None:
     """Simulate the unfinished targets in the windows; None if they do not fit.
 
-    With ``serial`` the members of a service, and the nodes of a cluster, go one after the other.
+    With ``serial`` the members of a service, and the nodes of a cluster, go one after the other, and name servers
+    alone.
     """
     known: list[Span] = []
     for number, ring in enumerate(rings):
         slots = [now] * ring.concurrency
         free: dict[str, datetime] = {}
         todo = [entry for entry in entries if entry[0].ring == number and entry[0].state in {"pending", "running"}]
+        alone = [planned for _, planned in todo if serial and planned.serves_dns]
         for target, planned in todo:
+            if serial and planned.serves_dns:
+                continue
             shared = [*planned.services, *([target.scope] if planned.target == "host" else [])] if serial else []
             length, slot = timedelta(seconds=planned.estimate_seconds), heappop(slots)
             # A target that waits for its service leaves its slot to others, so it costs the slot only its own time.
@@ -280,7 +286,12 @@ def estimate_end(
                 return None
             heappush(slots, slot_end)
             free |= dict.fromkeys(shared, end)
-        now = max([*slots, *free.values()]) + timedelta(seconds=ring.bake_seconds if todo else 0)
+        now = max([*slots, *free.values()])
+        for planned in alone:
+            if (end := _fit(now, timedelta(seconds=planned.estimate_seconds), known, windows)) is None:
+                return None
+            now = end
+        now += timedelta(seconds=ring.bake_seconds if todo else 0)
     return now
 
 

@@ -13,6 +13,7 @@ import msgspec
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.patching import cve, options
 from nanny_ops.control.patching import kind as patch_kind
@@ -33,6 +34,7 @@ from nanny_ops.protocol.rollout import (
     MAX_TARGETS,
     PlannedRing,
     PlannedTarget,
+    Ring,
     RolloutPlan,
     RolloutRequest,
     RolloutTerms,
@@ -156,7 +158,7 @@ def _make(
     start: datetime | None,
 ) -> Plan:
     check(tx, team_id, request)
-    chosen = selection.choose(tx, team_id, request.select, request.exclude, start_stopped=request.policy.start_stopped)
+    chosen = _choose(tx, team_id, request)
     wanted = [target for target in chosen.targets if only is None or only(target.place)]
     wanted = cve.exposed(tx, request.policy, wanted, now)
     if len(wanted) > MAX_TARGETS:
@@ -170,6 +172,11 @@ def _make(
     strict = only is None and not (request.select.updates or request.policy.cves)
     starts = [start] if start else _starts(tx, team_id, request, now)
     return Plan(request, *_in_rings(tx, team_id, request, targets, now, starts, strict=strict), skipped)
+
+
+def _choose(tx: Tx, team_id: str, request: RolloutRequest) -> selection.SelectionResult:
+    start_stopped = request.policy.start_stopped
+    return selection.choose(tx, team_id, request.select, request.exclude, start_stopped=start_stopped, can_wait=True)
 
 
 def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Sequence[str]) -> ValidationFailed:
@@ -258,6 +265,59 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
     for row, machine in sorted(todo, key=lambda pair: pair[0].scope):
         plan.entries[row.position] = (row, planner.plan(machine, row.ring, row.position)[1])
     return plan
+
+
+def add_latecomers(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime) -> bool:
+    """Add the guests that were left out only for their status and run now; return whether there were any.
+
+    They join the last ordinary ring, or the current one if that has passed. ``progress`` is changed, and the caller
+    saves it. A plan that somebody has agreed to gets no further targets, and neither does a retry.
+    """
+    if request.approvers or request.plan_hash or progress.rings[-1].recheck is not None:
+        return False
+    ring = max(_last_ordinary_ring(progress.rings), progress.ring)
+    late = _latecomers(tx, progress, request, now) if not progress.rings[ring].skipped else []
+    if not late:
+        return False
+    plan = load(tx, progress, request)
+    own = own_machine.places(tx, progress.team_id, late) if request.policy.mode == "apply" else ()
+    if own and plan.rings[-1].name != rollout_ring.OWN_RING:
+        plan.rings.append(rollout_ring.to_progress(Ring(name=rollout_ring.OWN_RING, concurrency=1), len(own)))
+    planner = Planner(tx, progress.team_id, request, now)
+    planner.expect(late, [now])
+    for target in sorted(late, key=lambda one: one.place):
+        number = len(plan.rings) - 1 if target.place in own else ring
+        plan.entries.append(planner.plan(target, number, len(plan.entries)))
+    added = {(target.target, target.name) for target in late}
+    still_out = [item for item in plan.skipped if (item.target, item.name) not in added]
+    save(tx, progress, replace(plan, skipped=still_out))
+    return True
+
+
+def _latecomers(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime) -> list[Candidate]:
+    """Return the guests that a plan has left out for their status, and for which an order could be placed now."""
+    rows, skipped = rollout_store.names_in_plan(tx, progress.operation_id)
+    # A guest that is left out has no scope, and its node may have changed.
+    left_out = {(item["target"], item["name"]) for item in skipped if item["why"] in selection.FOR_STATUS}
+    if not left_out:
+        return []
+    order = order_store.find(tx, progress.operation_id)
+    if order is None or order.request.get("retry_of"):
+        return []
+    planned = {row.place for row in rows}
+    late = [
+        target
+        for target in _choose(tx, progress.team_id, request).targets
+        if (target.target, target.name) in left_out and target.place not in planned
+    ]
+    late = cve.exposed(tx, request.policy, late, now)[: MAX_TARGETS - len(rows)]
+    return _accepted(tx, progress.team_id, request, late, now)[0]
+
+
+def _last_ordinary_ring(rings: Sequence[RingProgress]) -> int:
+    """Return the number of the last ring before those of targets in doubt and of the control plane's own guest."""
+    special = (rings_after_failure.NAME, rollout_ring.OWN_RING)
+    return max((number for number, ring in enumerate(rings) if ring.name not in special), default=0)
 
 
 def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> RolloutPlan:

@@ -19,7 +19,7 @@ _LXC_TEXTS = ("rootfs", "net0", "ostype", "arch", "hostname", "searchdomain", "n
 _QEMU_TEXTS = ("agent", "boot", "cpu", "machine", "ostype")
 _BOTH = {"cores", "memory", "tags", "protection", "onboot", "description"}
 _LXC = frozenset({*_LXC_TEXTS, *_BOTH, "swap", "unprivileged"})
-_QEMU = frozenset({*_QEMU_TEXTS, *_BOTH, "name", "sockets", "bootdisk"})
+_QEMU = frozenset({*_QEMU_TEXTS, *_BOTH, "name", "sockets", "bootdisk", "nameserver"})
 #: Keys of network devices, which are needed to match addresses.
 _CARD = re.compile(r"(net|ipconfig)\d+")
 #: Maximum length of a description.
@@ -121,6 +121,7 @@ def qemu_body(resource: Entry, config: Entry | None) -> dict[str, Any]:
         **_configured(config),
         **{word: str(config.get(word, "")) for word in _QEMU_TEXTS},
         **{key: str(value) for key, value in sorted(config.items()) if _DEVICE.fullmatch(key)},
+        **({"nameserver": str(config["nameserver"])} if config.get("nameserver") else {}),  # of cloud-init
         "name": str(config.get("name") or body["name"]),
         "cpu_cores": (cores or 1) * (sockets or 1),
         "cores": cores,

@@ -23,6 +23,7 @@ def describe(plan: RolloutPlan) -> list[str]:
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring(plan, ring) for ring in plan.rings if ring.targets]
     if policy.mode == "apply":
+        lines += _name_servers(targets)
         lines += [*_protection(plan.request, targets), *_steps(plan.request, targets), *_after_failure(plan)]
     else:
         lines.append(DRY_RUN)
@@ -35,7 +36,7 @@ def brief(plan: RolloutPlan) -> list[str]:
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring_targets(plan, ring) for ring in plan.rings if ring.targets]
     if policy.mode == "apply":
-        lines += [*exceptions(plan), *_held_back(targets), _reboots(plan.request, targets)]
+        lines += [*_name_servers(targets), *exceptions(plan), *_held_back(targets), _reboots(plan.request, targets)]
     else:
         lines.append(DRY_RUN)
     return [*lines, *_left_out(plan)]
@@ -70,6 +71,13 @@ def join(names: Iterable[str]) -> str:
 
 def _targets(plan: RolloutPlan) -> list[PlannedTarget]:
     return [target for ring in plan.rings for target in ring.targets]
+
+
+def _name_servers(targets: Sequence[PlannedTarget]) -> list[str]:
+    names = [target.name for target in targets if target.serves_dns]
+    if not names or len(targets) == 1:
+        return []
+    return [f"{join(names)} {'serves DNS, and is' if len(names) == 1 else 'serve DNS, and each is'} patched alone."]
 
 
 def _left_out(plan: RolloutPlan) -> Iterator[str]:
@@ -179,7 +187,7 @@ def _reboots(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> str:
         "never": "Nothing is rebooted.",
         "always": "A reboot follows each patch.",
         "if-required": f"A reboot follows where the updates require it{probably}.",
-    }[terms.reboot]
+    }.get(terms.reboot, f"The rule for reboots is '{terms.reboot}'.")
 
 
 def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -211,7 +219,7 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
         yield {
             "verdict": "A target that loses a service, or whose health is unknown, counts as failed.",
             "outcome": "A loss that is not rolled back stops nothing, unless you choose '--halt-on verdict'.",
-        }[terms.halt_on]
+        }.get(terms.halt_on, f"The rule for halting is '{terms.halt_on}'.")
     yield _reboots(terms, targets)
     if snapshots and policy.snapshot_keep and policy.snapshot_max_age_hours:
         yield f"The snapshot of a successful patch is removed after {counted(policy.snapshot_max_age_hours, 'hour')}."

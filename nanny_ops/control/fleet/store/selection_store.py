@@ -62,6 +62,14 @@ class ListedGuest(NamedTuple):
     unknown_since: datetime | None
 
 
+class DownGuest(NamedTuple):
+    """A guest that is not reported as running, with what may show why."""
+
+    status: str
+    lock: str | None
+    ha_state: str | None
+
+
 def reporting(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str]:
     """Return which agent runs on each node, by scope and the node's name; the most recently seen one."""
     condition = reporters.c.team_id.in_(teams)
@@ -176,3 +184,12 @@ def rebooting(tx: Tx, team_id: str) -> set[tuple[str, str]]:
         .where(operations.c.status == "running", operations.c.kind == "reboot", operations.c.team_id == team_id)
     )
     return {(scope, target) for scope, target in tx.connection.execute(query)}
+
+
+def down_guests(tx: Tx, team_id: str) -> dict[tuple[str, str], DownGuest]:
+    """Return the team's guests that are not reported as running, by scope and target."""
+    query = select(*guests.c["scope", "kind", "vmid", "status", "lock"]).where(
+        guests.c.team_id == team_id, guests.c.status != "running", guests.c.gone_at.is_(None)
+    )
+    rows = tx.connection.execute(query.add_columns(guests.c.body["ha_state"].as_string().label("ha_state")))
+    return {(row.scope, f"{row.kind}:{row.vmid}"): DownGuest(row.status, row.lock, row.ha_state) for row in rows}

@@ -13,6 +13,7 @@ from pydantic import StrictBool, model_validator
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.http.caller import AsPerson
@@ -22,7 +23,7 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.patching import options
 from nanny_ops.control.schedules import calendar, own_window, schedule_service
 from nanny_ops.control.schedules import preview as schedule_preview
-from nanny_ops.control.schedules import terms as schedule_terms
+from nanny_ops.control.schedules import reading as schedule_reading
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.schedules.run import SCHEDULES, has_passed
 from nanny_ops.control.schedules.store import schedule_store
@@ -219,7 +220,7 @@ async def replace_schedule(
     """
     if unsent:
         stored = await control.database.read(lambda tx: schedule_service.visible(tx, person, schedule_id))
-        body = _with_stored(body, schedule_terms.restore(stored), unsent)
+        body = _with_stored(body, stored.definition, unsent)
     request, night, shown, checked = await _check(control, person, schedule_id, body, dry=dry)
     if dry:
         return shown
@@ -281,6 +282,15 @@ async def run_schedule(
 ) -> Schedule:
     """Open a window now; ``last_run`` names the work that it started. Needs the role operator."""
     request = body or ScheduleRunRequest()
+
+    def readers(tx: Tx) -> list[str]:
+        schedule = schedule_service.visible(tx, person, schedule_id)
+        person.require(schedule.team_id, "operator", "patch")
+        askable = schedule_reading.agents_of(tx, schedule, control.clock())
+        return [agent_id for agent_id in askable if control.streams.is_connected(agent_id)]
+
+    agent_ids = await control.database.read(readers)
+    await fresh_reading.ask_and_wait(control.database, control.clock, agent_ids, schedule_reading.PATIENCE)
     return await _write(control, lambda tx, now: schedule_service.run_now(tx, person, schedule_id, request, now))
 
 

@@ -8,6 +8,8 @@ from nanny_ops.lab.pve.shape import guest as guest_shape
 from nanny_ops.lab.pve.shape import node as shape
 from nanny_ops.lab.pve.shape import storage as storage_shape
 from nanny_ops.lab.pve.state.access import Caller
+from nanny_ops.lab.pve.state.node import Node
+from nanny_ops.lab.pve.state.storage import Storage
 
 
 def resources(api: Api, call: Call) -> Any:
@@ -24,10 +26,17 @@ def resources(api: Api, call: Call) -> Any:
         if kind in {"", "storage"}:
             seen = [s for s in api.cluster.storages.values() if s.on(node.name) and s.enabled]
             seen = [s for s in seen if call.caller.may_any(f"/storage/{s.name}", ("Datastore.Audit",))]
-            rows += [storage_shape.storage_resource(storage, node) for storage in seen]
+            rows += [_storage(storage, node) for storage in seen]
         if kind in {"", networks} and call.caller.may("/sdn/zones/localnetwork", "SDN.Audit"):
             rows.append(shape.network_resource(node, api.cluster.release))
     return api.shuffled(rows)
+
+
+def _storage(storage: Storage, node: Node) -> Row:
+    row = storage_shape.storage_resource(storage, node)
+    if node.has_statistics:
+        return row
+    return {name: value for name, value in row.items() if name not in ("disk", "maxdisk")} | {"status": "unknown"}
 
 
 def _guests(api: Api, caller: Caller) -> list[Row]:

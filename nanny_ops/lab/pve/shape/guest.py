@@ -49,7 +49,10 @@ def guest_current(guest: Guest, reading: Reading, release: str, node: Node) -> R
 
 
 def guest_resource(guest: Guest, reading: Reading, release: str, node: Node) -> Row:
-    """Return a guest's line in /cluster/resources; there ``template`` is always present."""
+    """Return a guest's line in /cluster/resources; there ``template`` is always present, unless pvestatd is silent."""
+    if not node.has_statistics:
+        known = {"id": f"{guest.kind}/{guest.vmid}", "type": guest.kind, "vmid": guest.vmid, "node": guest.node}
+        return known | {"status": "unknown"} | _marks(guest)
     row = _figures(guest, reading, node) | {"vmid": guest.vmid, "name": guest.name, "type": guest.kind}
     row |= {"id": f"{guest.kind}/{guest.vmid}", "node": guest.node, "maxcpu": _cpus(guest, node)}
     row |= {"template": int(guest.template)} | _marks(guest)
@@ -117,7 +120,7 @@ def _disk(guest: Guest, reading: Reading, node: Node) -> tuple[int, int]:
 
 
 def _figures(guest: Guest, reading: Reading, node: Node) -> Row:
-    traffic = reading.uptime * 37
+    traffic = reading.uptime * 37 if guest.behaviour.boots else 0
     used, total = _disk(guest, reading, node)
     return {
         "status": "running" if reading.running else "stopped",

@@ -37,6 +37,8 @@ def node_row(node: Node, now: float, *, full: bool) -> Row:
 
 def node_resource(node: Node, now: float, *, full: bool) -> Row:
     """Return a node's line in /cluster/resources."""
+    if node.online and not node.has_statistics:
+        return {"id": f"node/{node.name}", "type": "node", "node": node.name, "status": "unknown", "cgroup-mode": 2}
     row = node_row(node, now, full=full) | {"cgroup-mode": 2}
     del row["ssl_fingerprint"]
     return row

@@ -74,6 +74,11 @@ class Node:
     #: Packets to it are dropped, so requests time out.
     dropped: bool = False
 
+    @property
+    def has_statistics(self) -> bool:
+        """Whether pvestatd reports its figures; a real cluster keeps the last ones for five minutes."""
+        return "pvestatd" not in self.stopped
+
     def unreachable_reason(self) -> tuple[str, float]:
         """Return why another node cannot ask this one, and after how many seconds it knows; nothing when it can."""
         if self.dropped:

@@ -1,9 +1,12 @@
 """The list of everything, and the storages in it."""
 
+from typing import Any
+
 import pytest
 
 from nanny_ops.lab.pve.state.storage import Storage, Volume
 from tests.unit.lab.pve.pretended import AUDITOR, asking
+from tests.unit.machine.proxmox.test_live_status import WITHOUT_PVESTATD
 
 
 def test_storage_knows_its_nodes_and_snapshot_support() -> None:
@@ -35,3 +38,14 @@ def test_storage_restricted_to_other_nodes_is_listed_as_disabled() -> None:
     assert rows["btr"]["enabled"] == 0
     assert "used_fraction" not in rows["btr"]
     assert [row["storage"] for row in asked.get("/nodes/pve2/storage?enabled=1")] == ["local"]
+
+
+def test_without_pvestatd_the_rows_of_a_node_are_those_of_a_genuine_one() -> None:
+    def shapes(rows: list[dict[str, Any]]) -> dict[str, set[str]]:
+        unknown = [row for row in rows if row.get("status") == "unknown" and row["type"] in ("lxc", "node", "storage")]
+        return {row["type"]: set(row) - {"tags", "lock", "pool", "hastate"} for row in unknown}
+
+    asked = asking()
+    asked.api.cluster.nodes["pve1"].stopped.add("pvestatd")
+    assert shapes(asked.get("/cluster/resources")) == shapes(WITHOUT_PVESTATD)
+    assert asked.get("/nodes/pve1/lxc/101/status/current")["status"] != "unknown"
