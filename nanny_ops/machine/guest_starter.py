@@ -20,6 +20,7 @@ from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.proxmox import power, quorum
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.pvesh import Pvesh
+from nanny_ops.machine.proxmox.start_history import STOP_TASKS
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 from nanny_ops.machine.run import daemonize
 from nanny_ops.machine.targets import target_lock
@@ -29,8 +30,6 @@ log = logging.getLogger("nanny_ops.machine.guest_starter")  # whose __name__ is 
 PAUSE, LATER_PAUSE, SOON = 10.0, 60.0, 600.0
 #: Seconds during which a running guest may still complete a requested shutdown.
 SHUTDOWN_GRACE = 3600.0
-#: Task types with which users stop guests.
-STOP_TASKS = frozenset({"vzstop", "vzshutdown", "qmstop", "qmshutdown", "hastop"})
 #: Attempts, one second apart, to get the single-instance lock, which an exiting process may still hold.
 TRIES = 30
 

@@ -24,6 +24,7 @@ from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.interface.verbs import JobResult
 from nanny_ops.machine.jobs.drain_job import execute
 from nanny_ops.machine.proxmox.client import translate
+from nanny_ops.machine.proxmox.guest_location import Guest as Location
 from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.protocol.drain import DrainAction, DrainSpec, GuestMove
 from tests.unit.lab.pve.pretended import ADMIN, AUDITOR, NOW, Memory, rights
@@ -142,8 +143,10 @@ class SimulatedPve:
         self.time += 0 if self._deferred else seconds
 
     def _conduct(self, work: Any) -> None:
-        if self._in_task:  # a shutdown that its task gave up on, with the seconds that it still takes
-            self._late.append((self.time + work.args[-1], work))
+        if self._in_task:
+            # A shutdown that its task gave up on, with the seconds that it still takes; or the start after a reboot.
+            last = work.args[-1]
+            self._late.append((self.time + (0 if isinstance(last, Guest) else last), work))
             return
         self._in_task = True
         try:
@@ -169,6 +172,11 @@ class Direct:
 
     def delete(self, path: str, /, **parameters: Any) -> Any:
         return self._ask("DELETE", path, parameters)
+
+    def unlock(self, guest: Location) -> None:
+        """Do what root's ``pct unlock`` does."""
+        self.pve.before_request("PUT", f"unlock/{guest.vmid}")
+        self.pve.state.update(guest.vmid, lock=None)
 
     def _ask(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
         self.pve.before_request(method, path)

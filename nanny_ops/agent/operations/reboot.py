@@ -37,6 +37,7 @@ class Reboot(JobOperation[RebootRecord]):
             reason=finding.reason[:REASON_CAP],
             before=finding.before,
             after=finding.after,
+            end=finding.end,
             lease=order.lease,
             claim=order.claim,
         )

@@ -1,23 +1,27 @@
 """Reboot this host or a guest once, and wait until its boot marker changes or the time limit is reached.
 
 The old marker is journaled and ``started`` is written before the shutdown. A host reboot kills this process; the next
-one finds both after the boot and only compares the markers.
+one finds both after the boot and only compares the markers. A guest is shut down only if it could start again;
+:mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end.
 """
 
 import logging
 import os
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from nanny_ops.errors import GuestLeftStopped, MachineError, ProxmoxError, VerbRefused
+from nanny_ops.errors import GuestLeftStopped, GuestStopped, MachineError, ProxmoxError, ProxmoxGone, VerbRefused
 from nanny_ops.machine.drain import gate
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.interface.verbs import JobResult, RebootJob
+from nanny_ops.machine.jobs import vm_boot
+from nanny_ops.machine.jobs.guest_return import RETRY_PAUSE, Ending, GuestReturn
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
+from nanny_ops.machine.procedure import start_check
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
@@ -25,7 +29,9 @@ from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.system import atomic_file, boot, boot_marker
+from nanny_ops.machine.system.neighbour import Neighbours
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text import clock
 
@@ -36,10 +42,8 @@ POLL, MARGIN = 5.0, 30
 START_UP, SHUT_DOWN = 60, 20
 #: Maximum length of the reason shown to logged-in users.
 MAX_WALL_MESSAGE = 200
-STARTS_LATER = "It is started again as soon as that is possible."
 STILL_RUNNING = "It was not forced off. If it still shuts down, it is started again."
 HOST_INHIBITED = "Something on it may block reboots, such as molly-guard or an inhibitor."
-NOT_SHUT_DOWN = "It has not shut down yet, and is not forced off."
 Run = Callable[..., ProcessResult]
 Mark = Callable[..., str]
 
@@ -58,39 +62,41 @@ class RebootRun:
     mark: Mark = boot_marker.mark
     #: Starts guests that were left stopped.
     start_later: Callable[[Path], object] = pending_start.resume
-    #: The problem with the reboot, if any, and whether the guest was left stopped.
+    neighbours: Neighbours = field(default_factory=Neighbours)
+    #: Returns the API of this node, given ``run`` and ``environ``.
+    connect: Callable[[Run, Mapping[str, str]], Api] = Pvesh
+    #: The problem with the reboot of a host, if any.
     problem: str = field(default="", init=False)
-    stopped: bool = field(default=False, init=False)
 
     def __post_init__(self) -> None:
         """Keep only the PATH of the caller's environment."""
         self.environ = {"PATH": self.environ.get("PATH", os.defpath), "LC_ALL": "C", "HOME": "/root"}
-        self.jobs_dir = self.directory.parent
+        self.api = self.connect(self.run, self.environ)
+        self._starts = pending_start.folder_of(self.directory.parent)
         self.problem = self.journal.facts.reboot_problem
-        self.stopped = self.journal.facts.left_stopped
 
     def execute(self, release: Callable[[], None] = lambda: None) -> JobResult:
         """Reboot the target at most once, however often this is called, and return the result.
 
         ``release`` unlocks the target for the guest starter.
         """
+        guest = None if self.job.vmid is None else Guest(HERE, self.job.guest, self.job.vmid)
         before = self.journal.facts.boot_marker
         if before is None:
             try:
                 before = self._marker()
                 self.journal.note(boot_marker=before)
             except MachineError as error:
-                outcome = error.details.get("outcome") if isinstance(error, VerbRefused) else None
-                return JobResult(outcome=outcome or Outcome.AGENT_ERROR.value, reason=error.message)
+                return self._without_marker(guest, error)
+        if guest is not None:
+            return self._execute_for_guest(guest, before, release)
         if not self._started.exists():
-            self._reboot_host() if self.job.vmid is None else self._reboot_guest(self.job.vmid)
-            self.journal.note(reboot_problem=self.problem, left_stopped=self.stopped)
+            self._reboot_host()
+            self.journal.note(reboot_problem=self.problem)
         release()
         if not self._started.exists():
             return JobResult(outcome=Outcome.BLOCKED.value, reason=self.problem)
-        if self.job.vmid is not None:
-            self.start_later(pending_start.folder_of(self.jobs_dir))
-        return self._await_boot(before)
+        return self._await_host(before)
 
     @property
     def _started(self) -> Path:
@@ -120,65 +126,131 @@ class RebootRun:
         else:
             self.problem = _problem(result)
 
-    def _reboot_guest(self, vmid: int) -> None:
-        """Reboot a guest; it is recorded as a pending start from its shutdown until it runs again."""
-        api: Api = Pvesh(self.run, self.environ)
-        guest, folder = Guest(HERE, self.job.guest, vmid), pending_start.folder_of(self.jobs_dir)
+    def _await_host(self, before: str) -> JobResult:
+        """Wait for a new boot marker; a problem ends the wait."""
+        start_time = clock.parse_stamp(self.journal.facts.began)
+        while (after := self._marker_or_none()) in ("", before):
+            if self.problem or self.now() >= start_time + timedelta(seconds=self.job.timeout_seconds):
+                reason = f"It did not reboot: its boot id is still {before}. {self.problem or HOST_INHIBITED}"
+                return JobResult(outcome=Outcome.NOT_REBOOTED.value, reason=reason, before=before, after=after)
+            self.pace.sleep(POLL)
+        reason = f"It has rebooted: its boot id is {after} and was {before}."
+        return JobResult(outcome=Outcome.OK.value, reason=reason, before=before, after=after)
 
-        def note(since: float) -> None:
-            pending_start.add(
-                folder, PendingStart(vmid=vmid, kind=self.job.guest, order_id=self.job.job_id, since=since)
-            )
+    def _without_marker(self, guest: Guest | None, error: MachineError) -> JobResult:
+        """Return the result for a target whose boot marker cannot be read, and which is therefore not touched."""
+        outcome = error.details.get("outcome") if isinstance(error, VerbRefused) else None
+        result = JobResult(outcome=outcome or Outcome.AGENT_ERROR.value, reason=error.message)
+        if guest is None or outcome == Outcome.NO_PROXMOX:
+            return result
+        if outcome == Outcome.TARGET_STOPPED:
+            return replace(result, end=StepEnd.NOT_RUNNING)
+        try:
+            power.ready(self.api, guest)  # it may have moved, or be frozen by its backup
+        except ProxmoxError as pve_error:
+            refusal = self._refusal(guest, pve_error)
+            return replace(refusal, outcome=result.outcome) if refusal.end else result
+        return result
+
+    def _refusal(self, guest: Guest, error: ProxmoxError) -> JobResult:
+        """Return the result for a guest that was not asked to shut down."""
+        reason = error.message
+        end: StepEnd | None = StepEnd.NODE_NOT_READY
+        if isinstance(error, GuestStopped):
+            end = StepEnd.NOT_RUNNING
+        elif error.details.get("lock"):
+            end = StepEnd.LOCKED
+        elif isinstance(error, ProxmoxGone):
+            try:
+                reason = f"The {guest} has moved to {power.locate(self.api, guest).node}; send the order to that node."
+                end = StepEnd.MOVED
+            except ProxmoxGone:
+                end = None
+            except ProxmoxError as locate_error:
+                reason = f"{reason} {locate_error.message}"
+        return JobResult(outcome=Outcome.BLOCKED.value, reason=f"{reason} Nothing was started.", end=end or "")
+
+    def _execute_for_guest(self, guest: Guest, before: str, release: Callable[[], None]) -> JobResult:
+        began = clock.parse_stamp(self.journal.facts.began)
+        left = self.job.timeout_seconds - max(0.0, (self.now() - began).total_seconds())
+        until = self.pace.tick() + left  # from here on, a jump of the clock does not shorten the wait
+        if not self._started.exists():
+            try:
+                self._reboot_guest(guest)
+            except ProxmoxError as error:
+                return self._refusal(guest, error)
+        release()
+        facts = self.journal.facts
+        ending = GuestReturn(
+            api=self.api,
+            guest=guest,
+            pace=self.pace,
+            before=before,
+            marker=self._marker_or_none,
+            since=int(began.timestamp()) + 1,
+            seconds=self.job.timeout_seconds,
+            until=until,
+            problem=facts.reboot_problem,
+            went_down=facts.rebooted or facts.left_stopped,
+            boot=vm_boot.BootWatch(self.api, facts.vm_signs, self.neighbours, self.pace) if facts.vm_signs else None,
+        ).wait()
+        self._hand_over(guest, ending)
+        end = ending.end or ""
+        return JobResult(outcome=ending.outcome.value, reason=ending.reason, before=before, after=ending.after, end=end)
+
+    def _reboot_guest(self, guest: Guest) -> None:
+        """Reboot a guest, and journal how far that got. Raises ProxmoxError if nothing was begun."""
+        status = power.ready(self.api, guest)
+        start_check.check_ha(self.api, guest, status)
+        start_check.check_node(self.api, guest)
+        if guest.kind == "qemu":
+            self.journal.note(vm_signs=vm_boot.read_signs(self.api, guest, status, self.neighbours))
 
         def begun() -> None:
-            note(time.time() + self.job.timeout_seconds)  # tasks of this time may be ours, should we be killed
+            # Tasks of this time may be ours, should we be killed.
+            self._note_start(guest, since=time.time() + self.job.timeout_seconds)
             self._begin()
 
-        seconds = shutdown_seconds(self.job)
         try:
-            power.reboot(api, guest, timeout=seconds, force=self.job.force, pace=self.pace, on_start=begun)
+            power.reboot(
+                self.api,
+                guest,
+                timeout=shutdown_seconds(self.job),
+                force=self.job.force,
+                start_seconds=RETRY_PAUSE,
+                pace=self.pace,
+                on_start=begun,
+            )
+        except GuestLeftStopped as error:
+            self.journal.note(reboot_problem=plain(error.message[:500]), left_stopped=True)
         except ProxmoxError as error:
             if not self._started.exists():
-                self.problem = f"{error.message} Nothing was started."
-                return
-            note(time.time())  # from now on, a stop by anybody else is intentional
-            self.stopped = isinstance(error, GuestLeftStopped)
-            self.problem = f"{plain(error.message[:500])} {STARTS_LATER if self.stopped else STILL_RUNNING}"
+                raise
+            if error.details.get("lock"):  # a backup began just after the check, and the shutdown was refused
+                pending_start.remove(self._starts, guest.vmid)
+                raise
+            self.journal.note(reboot_problem=f"{plain(error.message[:500])} {STILL_RUNNING}")
         else:
-            pending_start.remove(folder, vmid)
+            self.journal.note(rebooted=True)
 
-    def _await_boot(self, before: str) -> JobResult:
-        """Wait for a new boot marker; a problem ends the wait, unless the guest may still be started in time."""
-        start_time = clock.parse_stamp(self.journal.facts.began)
-        while True:
-            after = self._marker_or_none()
-            proved = bool(after) and after != before
-            over = self.now() >= start_time + timedelta(seconds=self.job.timeout_seconds)
-            if proved or over or (self.problem and not self.stopped):
-                break
-            self.pace.sleep(POLL)
-        outcome, reason = self._evaluate(before, after)
-        return JobResult(outcome=outcome.value, reason=reason, before=before, after=after)
+    def _note_start(self, guest: Guest, *, since: float) -> None:
+        """Record that the guest has to run; a stop after ``since`` is somebody else's, and is respected."""
+        pending = PendingStart(vmid=guest.vmid, kind=guest.kind, order_id=self.job.job_id, since=since)
+        pending_start.add(self._starts, pending)
+
+    def _hand_over(self, guest: Guest, ending: Ending) -> None:
+        """Leave a guest that should run to the guest starter, and remove the record of any other."""
+        if not ending.needs_starter:
+            pending_start.remove(self._starts, guest.vmid)
+            return
+        self._note_start(guest, since=time.time())
+        self.start_later(self._starts)
 
     def _marker_or_none(self) -> str:
         try:
             return self._marker()
         except MachineError:  # unknown while it is down
             return ""
-
-    def _evaluate(self, before: str, after: str) -> tuple[Outcome, str]:
-        name = "its boot id" if self.job.vmid is None else "the start of its first process"
-        if after and after != before:
-            return Outcome.OK, f"It has rebooted: {name} is {after} and was {before}."
-        if self.stopped and not after:
-            return Outcome.TARGET_STOPPED, self.problem
-        if after:
-            reason = self.problem or (HOST_INHIBITED if self.job.vmid is None else NOT_SHUT_DOWN)
-            return Outcome.NOT_REBOOTED, f"It did not reboot: {name} is still {after}. {reason}"
-        if self.problem:
-            return Outcome.NOT_REBOOTED, f"It did not reboot: {self.problem}"
-        message = f"It was asked to reboot and did not come up again within {self.job.timeout_seconds} s."
-        return Outcome.TARGET_LOST, message
 
 
 def shutdown_seconds(job: RebootJob) -> int:

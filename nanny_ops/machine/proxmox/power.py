@@ -91,6 +91,7 @@ def reboot(
     *,
     timeout: int = SHUTDOWN,
     force: bool = False,
+    start_seconds: float = START,
     pace: Pace = PACE,
     on_start: Callable[[], None] = lambda: None,
 ) -> None:
@@ -98,6 +99,7 @@ def reboot(
 
     With ``force`` a container is killed after that time. Proxmox VE's own reboot always does so; therefore a container
     is shut down and started separately without ``force``. ``on_start`` is called after all checks have passed.
+    Proxmox VE starts a virtual machine in a task of its own, for which this waits ``start_seconds``.
 
     Raises GuestLocked, GuestStopped and NoQuorum before anything is done; GuestLeftStopped when it did not come back;
     TaskFailed (it did not shut down), TaskUnfinished and what the client raises.
@@ -107,7 +109,7 @@ def reboot(
     on_start()
     try:
         if force or guest.kind == "qemu":
-            _reboot_by_task(api, guest, now, timeout, pace)
+            _reboot_by_task(api, guest, now, timeout, start_seconds, pace)
         else:
             shutdown(api, guest, timeout=timeout, pace=pace)
             _start_again(api, guest, pace)
@@ -152,10 +154,16 @@ def busy(api: Api, guest: Guest) -> str:
     """Return the lock or task that keeps a guest busy, else an empty text; open consoles do not count."""
     if lock := current(api, guest).get("lock"):
         return f"it is locked ({lock})"
+    kind = running_task(api, guest)
+    return f"the task {kind} is running" if kind else ""
+
+
+def running_task(api: Api, guest: Guest) -> str:
+    """Return the type of a running task that changes a guest, else an empty text."""
     active = api.get(f"nodes/{guest.node}/tasks", source="active", vmid=guest.vmid)
     running = [row for row in active or [] if "endtime" not in row and str(row.get("id")) == str(guest.vmid)]
     changing = [str(row.get("type")) for row in running if row.get("type") not in READ_ONLY_TASKS]
-    return f"the task {changing[0]} is running" if changing else ""
+    return changing[0] if changing else ""
 
 
 def _down(api: Api, guest: Guest, verb: str, parameters: dict[str, int], seconds: float, pace: Pace) -> TaskEnd | None:
@@ -168,13 +176,15 @@ def _down(api: Api, guest: Guest, verb: str, parameters: dict[str, int], seconds
     return end
 
 
-def _reboot_by_task(api: Api, guest: Guest, now: dict[str, Any], timeout: int, pace: Pace) -> None:
+def _reboot_by_task(
+    api: Api, guest: Guest, now: dict[str, Any], timeout: int, start_seconds: float, pace: Pace
+) -> None:
     """Reboot a guest by Proxmox VE's own task; a VM is started by another task after it."""
     before, start_time = now.get("uptime", 0), pace.tick()
     try:
         upid = Upid.parse(api.post(f"{guest.path}/status/reboot", timeout=timeout))
         end = follow(api, upid, timeout + START, pace=pace)
-        after = _await(api, guest, "running", START + (ha.ROUNDS if ha.manages(now) else 0), pace)
+        after = _await(api, guest, "running", start_seconds + (ha.ROUNDS if ha.manages(now) else 0), pace)
     except TaskUnfinished:
         raise
     except ProxmoxError as error:

@@ -48,6 +48,12 @@ class Behaviour:
     leases: dict[str, str] = field(default_factory=dict)
     #: Interfaces that were made inside, such as ``docker0``, each with its addresses: ``172.17.0.1/16``.
     interfaces: dict[str, list[str]] = field(default_factory=dict)
+    #: Its snapshots that another tool holds with ``zfs hold``, so that their removal from ZFS fails.
+    held_snapshots: set[str] = field(default_factory=set)
+    #: Its volumes that a process on the node keeps open, so that their rollback on LVM-thin fails.
+    volumes_in_use: set[str] = field(default_factory=set)
+    #: A machine gets past its boot loader; otherwise it runs without a guest agent, and sends no packet.
+    boots: bool = True
 
 
 @dataclass

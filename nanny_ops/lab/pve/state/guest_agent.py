@@ -81,7 +81,8 @@ def check(guest: Guest, *, running: bool, uptime: float = inf) -> None:
         raise Refusal(500, "No QEMU guest agent configured")
     if not running:
         raise Refusal(500, f"VM {guest.vmid} is not running")
-    if not guest.behaviour.agent_answers or uptime < guest.behaviour.agent_after:
+    behaviour = guest.behaviour
+    if not behaviour.boots or not behaviour.agent_answers or uptime < behaviour.agent_after:
         raise Refusal(500, "QEMU guest agent is not running")
 
 

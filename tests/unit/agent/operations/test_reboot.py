@@ -27,3 +27,9 @@ def test_reboot_order_becomes_a_reboot_job(tmp_path: Path) -> None:
         job_id="op-1", vmid=101, guest="qemu", reason="new kernel", timeout_seconds=30, claim=job.claim, force=True
     )
     assert job == expected
+
+
+def test_the_end_is_reported(tmp_path: Path) -> None:
+    bench = Bench(tmp_path)
+    bench.machine.outcome = result("target_stopped", end="did_not_start")
+    assert bench.run(REBOOT)["end"] == "did_not_start"

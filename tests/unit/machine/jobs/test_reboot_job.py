@@ -176,7 +176,7 @@ def test_the_reason_is_one_short_line_and_the_shutdown_leaves_time_to_start(tmp_
     [
         (GuestNode(lock="backup"), "container 101 is locked (backup)"),
         (GuestNode(quorate=False), "no quorum"),
-        (GuestNode(where="pve2"), "does not exist"),
+        (GuestNode(where="pve2"), "has moved to pve2"),
     ],
     ids=["locked", "no quorum", "elsewhere"],
 )
@@ -232,8 +232,9 @@ def test_guest_that_cannot_start_is_target_stopped_unless_it_comes_up_in_time(tm
     once_down(node, lose)
     result = stage.execute(release)
     assert result.outcome == ("ok" if comes_up else "target_stopped")
-    assert (stage.pending, stage.later) == ([101], [tmp_path / "starts"])
+    assert stage.pending == ([] if comes_up else [101])
     if not comes_up:
+        assert stage.later == [tmp_path / "starts"]
         assert "has no quorum" in result.reason
         assert result.reason.endswith("It is started again as soon as that is possible.")
 

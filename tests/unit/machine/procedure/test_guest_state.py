@@ -12,9 +12,13 @@ from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import guest_state
 from nanny_ops.machine.procedure.job_context import Skip
+from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox.task import Pace
+from nanny_ops.protocol.logic.step_end import StepEnd
 from tests.fakes.guest_node import GuestNode
+from tests.fakes.simulated_pve import Direct, SimulatedPve
+from tests.unit.lab.pve.pretended import ADMIN
 from tests.unit.machine.procedure.stage import Play, ended
 
 START = Plan(start_stopped=True)
@@ -156,3 +160,23 @@ def test_unreadable_ha_state_does_not_block_start_or_restore(tmp_path: Path) -> 
     assert "could not be read" in context.notes[0]
     guest_state.restore(context)
     assert (play.node.running, play.node.ha) == (False, "stopped")
+
+
+def test_a_guest_that_ha_starts_elsewhere_has_moved_and_is_stopped_there(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    pve.add(101, ha=True)
+    pve.add(102, ha=True)
+    pve.state.update_ha("ct:101", wanted="stopped")
+    pve.rounds(3)
+    pve.state.crs = {"ha-rebalance-on-start": "1"}
+    context = Play(tmp_path, START).context()
+    context.pace = pve.access().pace
+    context.pve = PveGuest(Direct(pve, "pve1", ADMIN), "pve1", 101, context.pace)
+    context.journal.note(state_before="stopped")
+    with pytest.raises(StepFailed) as raised:
+        guest_state.start(context)
+    assert raised.value.end is StepEnd.MOVED
+    assert pve.running()[101] == "pve2"
+    guest_state.restore(context)
+    pve.rounds(5)
+    assert pve.running() == {102: "pve1"}
