@@ -24,6 +24,7 @@ from nanny_ops.machine.procedure import (
     probe,
     protection,
     reason,
+    rebalancing,
     rollback,
     script_record,
     sight,
@@ -131,6 +132,7 @@ class Workflow:
             found=facts.state_before,
             left_in=guest_state.left_in(context),
             strays=facts.strays,
+            lock_left=facts.lock_left,
             notes=[text[:4096] for text in [*notes.notes, *context.notes][:256]],
         )
 
@@ -144,6 +146,7 @@ class Workflow:
         """Run the steps before the script. Raises StepFailed."""
         context = self.context
         context.step("preflight", lambda: preflight.check(context))
+        rebalancing.pause(context)
         if not context.journal.facts.was_stopped:
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
@@ -218,6 +221,7 @@ class Workflow:
             self._compare(run_result)
         self._clean_up(run_result)
         restored = context.attempt("restore", lambda: guest_state.restore(context))
+        rebalancing.resume(context)
         self._release(run_result)
         return replace(run_result, reason=reason.of_job(context, run_result, restored=restored))
 
