@@ -5,7 +5,7 @@
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256] [--fixes=a,b]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
-#          [--download-only | --no-refresh]
+#          [--download-only | --no-refresh] [--put-back]
 #
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
 # printed as notes. A dry run refreshes the indexes in a private directory and does not change the system. Excluded
@@ -32,6 +32,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_version.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_install.sh"
+. "${0%/*}/apt_stop.sh"
 . "${0%/*}/apt_inventory.sh"
 . "${0%/*}/apt_report.sh"
 . "${0%/*}/apt_rehearsal.sh"
@@ -55,6 +56,7 @@ for word in "$@"; do
     case $word in
         --download-only) download_only=true ;;
         --no-refresh) no_refresh=true ;;
+        --put-back) may_put_back=true ;;
         *) set -- "$@" "$word" ;;
     esac
 done
@@ -107,6 +109,7 @@ meant "$exclude" >"$work/exclude"
 meant "$only" >"$work/only"
 : >"$work/asking" # packages that would ask about a configuration file and are held back for it
 : >"$work/barred" # name, version, why: what could not be fetched or unpacked in this run; "failed" where it was dpkg
+: >"$work/stuck"
 : >"$work/versions"
 prepare_limit
 : >"$work/planned" # every plan of this run
@@ -117,7 +120,7 @@ prepare_limit
 
 # ---- The run ---------------------------------------------------------------------------------------------------------
 
-partly='' quarantine='' refused=100 view_lost=false stopped='' simulated_all=false
+partly='' quarantine='' refused=100 view_lost=false is_cut_off=false stopped='' simulated_all=false
 write_configuration
 
 $dry_run || while who=$(holder "$database/lock-frontend" "$database/lock") && [ -n "$who" ]; do
@@ -149,6 +152,7 @@ read_versions
 
 round=0
 while limited_plan; do
+    if bar_dependents; then continue; fi
     if [ "$conffiles" = keep ] || [ ! -s "$work/plan" ] || [ "$round" -ge 20 ]; then break; fi
     asking >"$work/more"
     [ -s "$work/more" ] || break
@@ -185,7 +189,9 @@ if [ "$code" -ne 0 ] && locked "$work/errors" && [ ! -s "$work/changed" ] && [ -
     give_up "$work/errors"
 fi
 half=$(half_done "$work/known" | head -n 20 | join ', ')
-[ -z "$half" ] || note interrupted what "$half" repaired: false
+if has_new_damage; then is_known=false; else is_known=true; fi
+[ -z "$half" ] || note interrupted what "$half" repaired: false known: "$is_known"
+report_unfinished
 report_missing
 if [ "$code" -ne 0 ] && [ -z "$stopped$half$missed" ]; then # a hook of apt has failed after all was done
     partly="${partly:+$partly; }all planned packages are installed, but apt-get failed afterwards$trouble"
@@ -193,6 +199,7 @@ if [ "$code" -ne 0 ] && [ -z "$stopped$half$missed" ]; then # a hook of apt has 
 fi
 if [ -n "$stopped$trouble" ] || [ "$code" -ne 0 ]; then
     report_state false
+    [ -n "$stopped$trouble" ] || report_outage "$work/changed"
     cat "$work/failed"
     [ "$code" -ne 0 ] || code=100 # the rest went well
     echo "$self: apt-get ended with exit code $code${trouble:-$(describe_cause "$work/errors")}." >&2

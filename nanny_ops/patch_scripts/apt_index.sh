@@ -184,7 +184,19 @@ continue_without() { # the repositories in $work/dead
     partly=$(cut -f 1 "$work/dead" | head -n 5 | join '; ')
     others=$(($(wc -l <"$work/dead") - 5))
     [ "$others" -le 0 ] || partly="$partly; and $others more"
+    ! distribution_is_unreached || is_cut_off=true
     [ -s "$work/alive" ] || fail_refresh "the package indexes could not be refreshed: $partly"
     partly="not refreshed, so their updates are unknown: $partly"
     echo "$partly"
+}
+# Whether a repository of the distribution itself is out of reach. That of a vendor may be gone for good, and the
+# updates that matter most do not come from it.
+distribution_is_unreached() {
+    while IFS="$tab" read -r repository begins _; do
+        printf '%s\n' "$repository" | names_outage || continue
+        case ${repository%% (*} in *.debian.org/* | *.ubuntu.com/* | *.devuan.org/* | *\ *-security) return 0 ;; esac
+        [ -n "$begins" ] || continue
+        ! grep -q -s -x -E 'Origin: (Debian|Ubuntu|Devuan|Raspbian)' "$system_lists$begins"*Release || return 0
+    done <"$work/dead"
+    return 1
 }

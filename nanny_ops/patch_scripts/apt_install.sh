@@ -87,12 +87,16 @@ carry_out() {
             unauthenticated "$@"
         } >"$work/more"
         if [ ! -s "$work/more" ]; then
-            trouble=${trouble:-$(describe_cause "$work/errors")}
+            cause=$(describe_cause "$work/errors")
             : >"$work/settled"
             configure_rest
-            failed_packages "$work/errors" "$work/settled" >>"$work/failed"
-            [ -z "$(interrupted)" ] || return
+            new_failures "$work/errors" "$work/settled" >"$work/failing"
+            if [ -s "$work/stuck" ] && [ ! -s "$work/failing" ] && ! has_new_damage; then code=0 && return; fi
             refused_archives >"$work/more"
+            if [ ! -s "$work/more" ] && configured_again; then continue; fi # apt-get may have stopped before the rest
+            trouble=${trouble:-$cause}
+            cat "$work/failing" >>"$work/failed"
+            ! has_new_damage || restore_earlier || return
         fi
         # Planning exits its shell on failure; the changes so far must still be reported.
         if [ ! -s "$work/more" ] || ! another_plan; then return; fi

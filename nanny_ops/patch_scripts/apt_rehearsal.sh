@@ -17,6 +17,7 @@ download_plan() {
         attempt --download-only "$@"
         if [ "$code" -ne 0 ]; then
             ! locked "$work/errors" || give_up "$work/errors"
+            if grep 'Failed to fetch' "$work/errors" | names_outage; then note no_network; fi
             fail 100 "the packages could not be downloaded$(describe_cause "$work/errors")."
         fi
     fi

@@ -154,10 +154,21 @@ report_state() { # true if services may be restarted
     report_inventory apt "$native"
 }
 
+# Say so if a run has nothing in its list for lack of a network, and return whether it has.
+report_outage() { # file with the list
+    [ ! -s "$1" ] || return 1
+    $is_cut_off || awk -F '\t' '$4 == "" { print $3 }' "$work/barred" | names_outage || return 1
+    note no_network
+}
+
 # The end of a run in which apt-get did not fail: the last notes, the list, and the exit code.
 finish() { # file with the list
+    may_restart=true
     # With packages that are half installed, a service may not start again.
-    if [ -z "$quarantine" ]; then report_state true; else report_state false; fi
+    if report_stuck || [ -n "$quarantine" ]; then may_restart=false; fi
+    # A run without a network is repeated, and has to leave all as it is until then.
+    if report_outage "$1"; then may_restart=false; fi
+    report_state "$may_restart"
     if [ -n "$quarantine" ]; then
         note ended how quarantined
         echo "$self: $quarantine" >&2

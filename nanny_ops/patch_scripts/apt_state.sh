@@ -91,6 +91,7 @@ repair_dependencies() { # unmet dependencies; on failure sets "broken" to the me
     broken="$1. No package can be upgraded before that is repaired. Order with --repair to do so: ${remedy:-nothing to install or remove}."
     $repair || return 1
     simulated "$work/simulation" >"$work/planned"
+    note changed
     attempt --fix-broken install
     if [ "$code" -eq 0 ] && [ -z "$(unmet)" ]; then return 0; fi
     broken="$1. The repair failed$(describe_cause "$work/errors")."
@@ -109,7 +110,14 @@ check_damage() {
     fi
     sentence="dpkg was interrupted: $damage. No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
     if $dry_run; then return; fi
-    if $repair; then settle --configure -a; return; fi
+    if $repair; then
+        note changed
+        settle --configure -a
+    elif ! is_only_unconfigured; then # else it takes the indexes to tell whether the run can go on
+        refuse_damage
+    fi
+}
+refuse_damage() {
     lacking=$(unmet)
     note interrupted what "$damage${lacking:+; $lacking}" repaired: false
     fail 6 "${lacking:+$lacking; }$sentence"
@@ -117,6 +125,8 @@ check_damage() {
 
 # The rest of the repair, which needs the indexes.
 finish_repair() {
+    if [ -n "$damage" ] && can_go_on; then damage=''; fi
+    [ -z "$damage" ] || $dry_run || $repair || refuse_damage
     # apt-get plans no upgrade while dependencies are unmet, so the simulation that is needed anyway is also their check.
     if [ -z "$damage" ] && simulate_all; then
         simulated_all=true

@@ -285,6 +285,7 @@ may_hold() { # pid, file: whether the process has it open, or cannot be inspecte
 # Exit, because another process holds a lock. Arguments: "pid name" from holder, and a sentence.
 blocked() {
     who=${1#* }
+    ! ${has_begun:-false} || note changed
     [ -z "$1" ] || note lock pid: "${1%% *}" name "$who"
     fail 5 "$2${1:+ It is held by process ${1%% *} ($who).}"
 }

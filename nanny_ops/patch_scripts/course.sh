@@ -89,6 +89,7 @@ cut_short() {
     shift
     if $repair && ! $dry_run; then
         wait_for_lock
+        note changed
         "$@" </dev/null >"$work/repair" 2>&1
         code=$?
         cat "$work/repair"
@@ -252,7 +253,7 @@ finish() { # exit code, what was not done; prints the final output
 
 carry_out() { # arguments for perform
     check_room "$work/plan"
-    performed=0 stopped='' partly=''
+    performed=0 stopped='' partly='' is_offline=false
     cp "$work/plan" "$work/done"
     if ! $dry_run && [ -s "$work/plan" ]; then
         installed >"$work/before" || fail 100 "the list of installed packages cannot be read."
@@ -260,6 +261,7 @@ carry_out() { # arguments for perform
         trap 'stopped=129' HUP
         trap 'stopped=130' INT
         trap 'stopped=143' TERM
+        has_begun=true
         perform "$@" || performed=$?
         cat "$said"
         cat "$said.errors" >&2
@@ -269,13 +271,14 @@ carry_out() { # arguments for perform
         compare
         remains=$(half_done)
         [ -z "$remains" ] || note interrupted what "$remains" repaired: false
+        if [ -z "$stopped$remains" ] && download_was_cut_off; then is_offline=true && note no_network; fi
     fi
     notes_left <"$work/left"
     tool_says=null
     : >"$work/reasons"
     mv "$said" "$work/performed" 2>/dev/null
     mv "$said.errors" "$work/performed.errors" 2>/dev/null
-    if [ -z "$stopped" ] && { [ "$performed" -eq 0 ] || went_on; }; then report_services true; else report_services false; fi
+    if [ -z "$stopped" ] && ! $is_offline && { [ "$performed" -eq 0 ] || went_on; }; then report_services true; else report_services false; fi
     [ -z "$not_back" ] || also "$not_back"
     after
     reboot_notes
@@ -301,6 +304,11 @@ carry_out() { # arguments for perform
     fi
 }
 
+# Whether nothing was installed, because the packages could not be fetched for lack of a network.
+download_was_cut_off() {
+    [ ! -s "$work/done" ] && [ ! -s "$work/scripts" ] || return 1
+    { cut -f 2 "$work/unfetched" && cause "$said" "$said.errors"; } | names_outage
+}
 also() { # what was not done as planned
     partly="$partly${partly:+; }$1"
 }

@@ -72,7 +72,17 @@ use_proxy() {
     set +f
 }
 
+# Whether a package manager's words on stdin say that a name was not resolved or a host not reached, which may pass.
+# 502, 503 and 504 are what a proxy or a package cache answers then. A refusal, such as 403 or 404, does not pass.
+names_outage() {
+    grep -q -i -E -e "(could not|couldn.t) resolve|(failure|happened) resolving|dns: |dns lookup|temporary error" \
+        -e "(could not|couldn.t|unable to|failed to|cannot initiate the) connect|connection (refused|timed out|failed|reset)" \
+        -e 'timeout was reached|operation (timed out|too slow)|no route to host|(network|host) (is )?unreachable|network error' \
+        -e 'temporarily unaccessible|(: |\(|http |error )50[234]([ :;).]|$)'
+}
+
 # Exit, because no repository can be read.
 fail_refresh() { # sentence
+    if printf '%s\n' "$1" | names_outage; then note no_network; fi
     fail 100 "$1$proxy_hint"
 }

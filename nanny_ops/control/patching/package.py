@@ -13,6 +13,7 @@ from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
@@ -43,6 +44,8 @@ REASONS = {
     "newer_than_tested": "newer than the canary's version",
     "too_new": "below the minimum age",
 }
+#: The ends of a patch that has failed for some packages, and has installed the others.
+_AFTER_STOP = (StepEnd.INSTALLATION_REPAIRED, StepEnd.INSTALLATION_STOPPED_LATE)
 #: Packages that a sentence names.
 MAX_NAMED = 5
 #: Characters of the reason of a hold in such a sentence.
@@ -69,6 +72,8 @@ def remember(
     # The list of an apply that failed otherwise may name packages that are half installed.
     reliable = completed or planned or undone or order.outcome == Outcome.PARTIAL
     listed = {change.name: change for change in changes or () if reliable}
+    if report is not None and not reliable and report.end in _AFTER_STOP:
+        listed = _finished(changes or (), report)
     installed = not (planned or undone)
     before = {row.name: row for row in package_store.pending_of(tx, order.agent_id, order.target)}
     rows = {
@@ -87,6 +92,13 @@ def remember(
             row for name, row in before.items() if not (name in listed or name in rows or first_match(name, excluded))
         ]
         package_store.mark_up_to_date(tx, order.agent_id, order.target, settled, order.id, now)
+
+
+def _finished(changes: Iterable[PackageChange], report: PatchReport) -> dict[str, PackageChange]:
+    """Return the changes that dpkg has finished in a patch in which it stopped; the others stay pending."""
+    unfinished = {package.name for package in report.left if package.why == "failed"}
+    unfinished |= {suspect.name for suspect in report.failed_packages()}
+    return {change.name: change for change in changes if change.name not in unfinished}
 
 
 def describe_left(tx: Tx, agent_id: str, target: str, report: PatchReport | None = None) -> str:

@@ -11,6 +11,7 @@ from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapsh
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, PatchOptions
 from nanny_ops.protocol.patch_report import PatchReport, Protection
@@ -29,10 +30,29 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     protection = report.protection
     if protection is not None and protection.name and (protection.ours or protection.kind == "snapshot"):
         _keep(tx, order, scope, target, protection, now, rolled_back=bool(report.rolled_back))
+        end = step_end.named(report.end)
+        if end is not None and step_end.changed_nothing(end):
+            _expire_needless(tx, scope, order.vmid, protection, now)
     for known in snapshot_store.of_guests(tx, scope, [order.vmid]) if report.removed else ():
         name = backup_name(known.name) if known.kind == "backup" else known.name
         if name in report.removed and known.state in EXISTING_STATES:
             snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason="")
+
+
+def let_expire(tx: Tx, patch: StoredOrder) -> None:
+    """Give the snapshot of a patch the usual expiry, once a later check has shown that the patch has gone well."""
+    scope, _ = status_update.place(tx, patch)
+    for row in snapshot_store.of_guests(tx, scope, [patch.vmid or 0]):
+        is_own = row.operation_id == patch.id and row.kind == "snapshot" and row.state == "kept"
+        if is_own and row.expires_at is None and row.made_at is not None:
+            snapshot_store.put(tx, replace(row, expires_at=row.made_at + _lifetime(patch)), known=True)
+
+
+def _expire_needless(tx: Tx, scope: str, vmid: int, protection: Protection, now: datetime) -> None:
+    """Let a snapshot expire at once that its job could not remove, as when the guest took it to another node."""
+    row = snapshot_store.named(tx, scope, vmid, "snapshot", plain(protection.name)[:512])
+    if row is not None and row.state == "kept":
+        snapshot_store.put(tx, replace(row, expires_at=row.made_at or now), known=True)
 
 
 def _keep(
@@ -76,5 +96,9 @@ def _expiry(order: StoredOrder, made_at: datetime | None) -> datetime | None:
     """Return when a snapshot expires; None unless its patch has gone well, since users then decide about it."""
     if patch_verdict.of(order).level not in PASSED or made_at is None:
         return None
+    return made_at + _lifetime(order)
+
+
+def _lifetime(order: StoredOrder) -> timedelta:
     hours = order.request_as(PatchOptions).snapshot_max_age_hours
-    return made_at + timedelta(hours=SNAPSHOT_HOURS if hours is None else hours)
+    return timedelta(hours=SNAPSHOT_HOURS if hours is None else hours)

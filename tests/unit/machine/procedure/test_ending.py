@@ -1,0 +1,210 @@
+"""The end that a patch job names, and what it does by that name with its rollback and its snapshot."""
+
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from nanny_ops.errors import ProxmoxUnreachable
+from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure import ending
+from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.workflow import repair_options
+from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.patch_scripts.assembled import assembled
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import INSTALLATION, Suspect
+from nanny_ops.protocol.probe import Probe
+from tests.fakes.guest_node import GuestNode
+from tests.unit.machine.procedure.stage import LIST, Play, ended, hook
+from tests.unit.machine.procedure.test_workflow import SNAPSHOT, go, outcomes
+
+FAILED = {"kind": "failed", "name": "app", "line": "no such disk", "decisive": True}
+HALF = {"kind": "interrupted", "what": "app (half-configured)", "repaired": False}
+PUT_BACK = {"kind": "left", "name": "app", "old_version": "1", "version": "2", "why": "failed"}
+OFFLINE = {"kind": "no_network"}
+WATCHED = replace(SNAPSHOT, probes=[*SNAPSHOT.probes, Probe(kind="services")])
+
+
+def says(outcome: Outcome, *notes: dict[str, Any], changes: bytes = b"[]\n") -> Callable[[], RunResult]:
+    stdout = "".join(f"nanny-note {json.dumps(note)}\n" for note in notes).encode() + changes
+    return lambda: RunResult(outcome, "It said so.", ended(100, stdout))
+
+
+def after_the_script(play: Play, **state: Any) -> None:
+    """Let the script succeed, and then change the state of the guest."""
+
+    def script() -> RunResult:
+        play.node.disk["app"] = "2"
+        vars(play.node).update(state)
+        return RunResult(Outcome.OK, "1 package.", ended(0, LIST))
+
+    play.script = script
+
+
+@pytest.mark.parametrize(
+    ("script", "end"),
+    [
+        (says(Outcome.SCRIPT_FAILED, OFFLINE), StepEnd.NO_NETWORK),
+        (says(Outcome.PARTIAL, OFFLINE), StepEnd.NO_NETWORK),
+        (says(Outcome.BLOCKED), StepEnd.PACKAGES_LOCKED),
+        (says(Outcome.NOTHING_TO_DO), StepEnd.NOTHING_TO_DO),
+        (says(Outcome.UNTESTED), StepEnd.FAILED_UNCHANGED),
+        (says(Outcome.DISK_FULL, {"kind": "ended", "how": "disk_full"}), StepEnd.NO_WAY_BACK),
+        (lambda: RunResult(Outcome.TARGET_STOPPED, "Container 101 is not running."), StepEnd.NOT_RUNNING),
+        (lambda: RunResult(Outcome.TARGET_UNKNOWN, "There is no container 101 on this node."), StepEnd.MOVED),
+    ],
+)
+def test_a_job_that_has_changed_nothing_keeps_no_snapshot(
+    tmp_path: Path, script: Callable[[], RunResult], end: StepEnd
+) -> None:
+    play = Play(tmp_path, SNAPSHOT, script=script)
+    result, report = go(play)
+    assert report.end == end
+    assert result.outcome is script().outcome
+    assert play.node.snapshots == {}
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        says(Outcome.SCRIPT_FAILED),
+        says(Outcome.SCRIPT_FAILED, {"kind": "changed"}, OFFLINE),
+        says(Outcome.PARTIAL, OFFLINE, changes=LIST),
+        says(Outcome.PARTIAL, OFFLINE, {"kind": "restarted", "name": "app.service"}),
+        says(Outcome.BLOCKED, {"kind": "changed"}),
+        says(Outcome.TARGET_LOST, changes=b""),
+    ],
+    ids=["silent", "repaired first", "installed some", "restarted", "locked midway", "cut off"],
+)
+def test_a_script_that_may_have_changed_something_keeps_it(tmp_path: Path, script: Callable[[], RunResult]) -> None:
+    play = Play(tmp_path, SNAPSHOT, script=script)
+    assert go(play)[1].end == StepEnd.FAILED
+    assert len(play.node.snapshots) == 1
+
+
+def test_a_guest_that_moves_under_a_pre_hook_reports_the_snapshot_that_it_took_along(tmp_path: Path) -> None:
+    play = Play(tmp_path, replace(SNAPSHOT, hooks=[hook("pre")]))
+    play.scripts.before = lambda: setattr(play.node, "where", "pve2")
+    play.scripts.codes["1"] = 255
+    _, report = go(play)
+    assert report.end == StepEnd.MOVED
+    assert report.snapshot_name() in play.node.snapshots
+
+
+def test_a_pre_hook_that_fails_by_itself_is_not_worth_another_try(tmp_path: Path) -> None:
+    play = Play(tmp_path, replace(SNAPSHOT, hooks=[hook("pre")]))
+    play.scripts.codes["1"] = 1
+    assert go(play)[1].end == StepEnd.FAILED_UNCHANGED
+
+
+def test_a_job_that_was_killed_before_its_script_is(tmp_path: Path) -> None:
+    play = Play(tmp_path, SNAPSHOT)
+    Journal(play.job_dir, play.now).note(state_before="running")
+    assert go(play, resume=True)[1].end == StepEnd.CUT_SHORT
+
+
+@pytest.mark.parametrize(
+    "state",
+    [{"where": "pve2"}, {"lock": "migrate"}, {"ha": "migrate"}, {"lock": "backup"}],
+    ids=["moved", "moving", "moved by HA", "stopped for its backup"],
+)
+def test_a_guest_that_is_lost_from_sight_is_neither_unhealthy_nor_rolled_back(
+    tmp_path: Path, state: dict[str, str]
+) -> None:
+    play = Play(tmp_path, WATCHED)
+    after_the_script(play, running=False, **state)
+    result, report = go(play)
+    assert report.end == StepEnd.OUT_OF_SIGHT
+    assert result.outcome is Outcome.OK
+    assert report.watch is not None
+    assert report.watch.result == "unknown"
+    assert {probe.healthy for probe in report.probes if probe.stage == "after"} == {None}
+    assert outcomes(report)["probe"] == "unknown"
+    assert play.node.disk == {"app": "2"}
+    assert len(play.node.snapshots) == 1
+
+
+def test_a_guest_that_has_stopped_by_itself_is_rolled_back(tmp_path: Path) -> None:
+    play = Play(tmp_path, WATCHED)
+    after_the_script(play, running=False)
+    assert go(play)[1].end == StepEnd.ROLLED_BACK
+
+
+def test_neither_a_backup_nor_a_silent_api_excuses_a_service_that_was_seen_failing(tmp_path: Path) -> None:
+    def no_api(_method: str, _path: str) -> None:
+        raise ProxmoxUnreachable("No answer.")
+
+    for name, state in {"backup": {"lock": "backup"}, "api": {"before": no_api}}.items():
+        play = Play(tmp_path / name, replace(SNAPSHOT, rollback="never"))
+        play.target.works_with = ("1",)
+        after_the_script(play, **state)
+        assert go(play)[1].end == StepEnd.UNHEALTHY
+
+
+def test_no_later_check_makes_up_for_a_post_hook_that_a_move_has_cut_off(tmp_path: Path) -> None:
+    play = Play(tmp_path, replace(SNAPSHOT, hooks=[hook("post")]))
+    after_the_script(play, where="pve2")
+    play.scripts.codes["1"] = 255
+    result, report = go(play)
+    assert report.end == StepEnd.FAILED
+    assert result.outcome is Outcome.HOOK_FAILED
+
+
+@pytest.mark.parametrize(
+    ("plan", "notes", "end"),
+    [
+        (SNAPSHOT, [FAILED, PUT_BACK], StepEnd.INSTALLATION_REPAIRED),
+        (SNAPSHOT, [FAILED, PUT_BACK, HALF | {"known": True}], StepEnd.INSTALLATION_REPAIRED),
+        (SNAPSHOT, [FAILED, PUT_BACK, HALF], StepEnd.ROLLED_BACK),
+        (
+            replace(SNAPSHOT, bake_seconds=ending.LITTLE_DISCARDED + 1),
+            [FAILED, PUT_BACK, HALF],
+            StepEnd.INSTALLATION_STOPPED_LATE,
+        ),
+        (replace(SNAPSHOT, rollback="never"), [FAILED, PUT_BACK, HALF], StepEnd.INSTALLATION_STOPPED_LATE),
+    ],
+    ids=["put back", "beside an earlier one", "early", "late", "never"],
+)
+def test_after_dpkg_has_stopped_only_a_cheap_rollback_is_made(
+    tmp_path: Path, plan: Plan, notes: list[dict[str, Any]], end: StepEnd
+) -> None:
+    result, report = go(Play(tmp_path, plan, script=says(Outcome.SCRIPT_FAILED, *notes)))
+    assert report.end == end
+    assert result.outcome is (Outcome.ROLLED_BACK if end is StepEnd.ROLLED_BACK else Outcome.SCRIPT_FAILED)
+    assert report.suspects == [Suspect(name="app", version="2", why=INSTALLATION)]
+
+
+@pytest.mark.parametrize(
+    ("plan", "script", "options"),
+    [
+        (SNAPSHOT, "apt.sh", ["--put-back"]),
+        (SNAPSHOT, "dnf.sh", []),
+        (replace(SNAPSHOT, protect="none"), "apt.sh", []),
+    ],
+)
+def test_a_downgrade_is_allowed_only_with_a_way_back(
+    tmp_path: Path, plan: Plan, script: str, options: list[str]
+) -> None:
+    play = Play(tmp_path, plan)
+    go(play)
+    context = play.context()
+    context.job = replace(context.job, script=assembled(script))
+    assert repair_options(context) == options
+
+
+def test_a_dry_run_whose_guest_is_restarted_has_changed_nothing(tmp_path: Path) -> None:
+    play = Play(tmp_path, Plan(), dry_run=True, script=says(Outcome.TARGET_LOST, changes=b""))
+    assert go(play)[1].end == StepEnd.NOT_RUNNING
+
+
+def test_a_health_check_is_named_by_its_probes_and_not_by_its_dry_run(tmp_path: Path) -> None:
+    plan = replace(SNAPSHOT, protect="none", verifies="op-0")
+    offline = says(Outcome.SCRIPT_FAILED, OFFLINE)
+    assert go(Play(tmp_path / "well", plan, dry_run=True, script=offline))[1].end == StepEnd.DONE
+    moving = Play(tmp_path / "moving", plan, GuestNode(lock="migrate", disk={"app": "0"}), dry_run=True)
+    assert go(moving)[1].end == StepEnd.OUT_OF_SIGHT
