@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import power
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 
 STEP = "reboot"
@@ -41,6 +42,9 @@ def reboot(context: JobContext) -> str:
                 raise StepFailed(Outcome.UNHEALTHY, f"The guest does not start: {error.message}") from error
             raise StepFailed(Outcome.NOT_REBOOTED, error.message) from error
         context.remember(rebooted=True)
+    if context.pve.left_in() == "gone":  # its silence here would look like a failed boot
+        reason = "The guest was rebooted, and HA has started it on another node, where it was not checked."
+        raise StepFailed(Outcome.TARGET_LOST, reason, end=StepEnd.OUT_OF_SIGHT)
     return _await_boot(context)
 
 

@@ -12,6 +12,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.workflow import Workflow
 from nanny_ops.machine.release import download, leftovers, network, reboot, repair
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport
 from nanny_ops.protocol.release_upgrade import ReleaseReport, ReleaseUpgrade
@@ -140,13 +141,15 @@ def reboot_and_compare(context: JobContext) -> RunResult | None:
 
 
 def _once(context: JobContext, name: str, work: Callable[[JobContext], str]) -> RunResult | None:
-    """Run a step unless an earlier supervisor has passed it; only firm evidence and a cancellation end the job."""
+    """Run a step unless an earlier supervisor has passed it; firm evidence, a move or a cancellation ends the job."""
     earlier = context.journal.ended(name)
     if earlier is not None and earlier.outcome in ("ok", "skipped"):
         return None
     try:
         context.step(name, partial(work, context))
     except StepFailed as error:
+        if error.end is StepEnd.OUT_OF_SIGHT:
+            return RunResult(error.problem.outcome, error.problem.reason, end=error.end)
         if error.problem.outcome in (Outcome.UNHEALTHY, Outcome.CANCELLED):
             return RunResult(error.problem.outcome, error.problem.reason)
     return None

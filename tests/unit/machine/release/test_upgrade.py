@@ -205,6 +205,19 @@ def test_a_guest_that_the_node_does_not_start_with_the_new_release_is_rolled_bac
     assert pending_start.list_pending(pending_start.folder_of(play.job_dir.parent)) == []
 
 
+def test_a_guest_that_starts_on_another_node_is_not_waited_for_here(
+    play: UpgradePlay, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def start_elsewhere(*_guest: object, **_how: object) -> None:
+        play.node.where = "pve2"
+        play.node.running = False
+
+    monkeypatch.setattr("nanny_ops.machine.proxmox.power.reboot", start_elsewhere)
+    _, report = go(play)
+    assert report.end == "out_of_sight"
+    assert sum(play.time.slept) < 900
+
+
 def test_a_guest_that_runs_no_program_after_its_reboot_is_rolled_back(play: UpgradePlay) -> None:
     play.target.hangs_with = "2"
     verdict, _ = go(play)
