@@ -208,3 +208,13 @@ def test_node_that_drops_packets_does_not_stall_the_cycle(lab: Lab) -> None:
     lines = {(one["section"], one["object"]): one["state"] for one in values["facts"]}
     assert lines.get(("node.status", other), states(values).get("node.status")) == "failed"
     assert {one["vmid"] for one in values["usage"]} >= set(values["guests"])
+
+
+def test_without_pvestatd_guests_have_the_status_that_they_had_with_it(lab: Lab) -> None:
+    def statuses(values: dict[str, Any]) -> dict[int, tuple[str, bool]]:
+        return {guest["vmid"]: (guest["status"], guest["template"]) for guest in values["lxc"] + values["qemu"]}
+
+    before = Agent(lab).cycle()
+    assert before["nodes"][0]["name_servers"]
+    lab.cluster.nodes[before["node"]].stopped.add("pvestatd")
+    assert statuses(Agent(lab).cycle()) == statuses(before)
