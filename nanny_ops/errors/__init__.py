@@ -32,7 +32,7 @@
         ├── ProxmoxError: ProxmoxUnauthorized · ProxmoxForbidden · ProxmoxGone · ProxmoxUnreachable
         │   ├── NoQuorum · GuestLocked · GuestStopped · GuestRunning · SnapshotImpossible · BackupFreezes
         │   ├── TaskFailed: GuestLeftStopped · TaskUnfinished · TaskLost · SnapshotNeeded
-        │   ├── BackupLimit · SnapshotInTheWay
+        │   ├── BackupLimit · SnapshotInTheWay · SnapshotHeld · GuestLeftLocked · RollbackUnsafe · RollbackInterrupted
         │   └── GuestAgentError: GuestAgentOff · GuestAgentSilent · GuestAgentForbids
         │       └── GuestProgramMissing · GuestProgramLost · GuestProgramUnfinished · GuestFileDamaged
         ├── CommandRefused
@@ -129,6 +129,7 @@ from nanny_ops.errors.proxmox import (
     GuestAgentOff,
     GuestAgentSilent,
     GuestFileDamaged,
+    GuestLeftLocked,
     GuestLeftStopped,
     GuestLocked,
     GuestProgramLost,
@@ -142,6 +143,9 @@ from nanny_ops.errors.proxmox import (
     ProxmoxGone,
     ProxmoxUnauthorized,
     ProxmoxUnreachable,
+    RollbackInterrupted,
+    RollbackUnsafe,
+    SnapshotHeld,
     SnapshotImpossible,
     SnapshotInTheWay,
     SnapshotNeeded,
@@ -186,6 +190,7 @@ __all__ = [
     "GuestAgentOff",
     "GuestAgentSilent",
     "GuestFileDamaged",
+    "GuestLeftLocked",
     "GuestLeftStopped",
     "GuestLocked",
     "GuestProgramLost",
@@ -228,6 +233,8 @@ __all__ = [
     "RateLimited",
     "RecordExists",
     "Rejected",
+    "RollbackInterrupted",
+    "RollbackUnsafe",
     "RunFailed",
     "RunTimeout",
     "SecondFactorMissing",
@@ -235,6 +242,7 @@ __all__ = [
     "ServiceTimeout",
     "SettingsError",
     "SlowDown",
+    "SnapshotHeld",
     "SnapshotImpossible",
     "SnapshotInTheWay",
     "SnapshotNeeded",

@@ -87,6 +87,30 @@ class SnapshotInTheWay(ProxmoxError):
     code = "snapshot_in_the_way"
 
 
+class SnapshotHeld(ProxmoxError):
+    """The snapshot is not removed for now, because another tool holds it on ZFS."""
+
+    code = "snapshot_held"
+
+
+class GuestLeftLocked(ProxmoxError):
+    """The removal of a snapshot failed, and its lock keeps the guest from starting; unlock the guest."""
+
+    code = "guest_left_locked"
+
+
+class RollbackUnsafe(ProxmoxError):
+    """The rollback was not begun, because it would fail or harm the guest."""
+
+    code = "rollback_unsafe"
+
+
+class RollbackInterrupted(ProxmoxError):
+    """The rollback failed half-way; the guest is stopped and locked, and its disks need repair."""
+
+    code = "rollback_interrupted"
+
+
 class TaskFailed(ProxmoxError):
     """A task of Proxmox VE failed."""
 

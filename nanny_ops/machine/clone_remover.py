@@ -13,7 +13,8 @@ from nanny_ops.machine.guest_starter import lock_instance
 from nanny_ops.machine.launch import pending_clone
 from nanny_ops.machine.launch.job_store import FOLDER
 from nanny_ops.machine.procedure import access
-from nanny_ops.machine.rehearsal.node import Node, Root
+from nanny_ops.machine.proxmox.root import Root
+from nanny_ops.machine.rehearsal.node import Node
 from nanny_ops.machine.rehearsal.removal import remove
 from nanny_ops.machine.run import daemonize
 from nanny_ops.machine.targets import target_lock

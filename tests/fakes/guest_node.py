@@ -57,7 +57,7 @@ class GuestNode:
             "storage": lambda: [{"storage": "fast", "type": "btrfs"}],
             f"nodes/{NODE}/storage": lambda: [{"storage": "store"}],
             f"nodes/{NODE}/storage/store/content": lambda: list(self.backups),
-            f"nodes/{NODE}/storage/fast/status": lambda: {"avail": self.avail},
+            f"nodes/{NODE}/storage/fast/status": lambda: {"active": 1, "avail": self.avail},
         }
         if path in answers:
             return copy.deepcopy(answers[path]())

@@ -79,7 +79,7 @@ class RehearsalNode(SimulatedPve):
         self._grant()
         dice = random.Random(1)
         self.pace = Pace(lambda: self.time, self._sleep, dice.random)
-        self.root = _Root(self, "pve1", ADMIN)
+        self.root = Direct(self, "pve1", ADMIN)
         #: Each moment at which the job or a task of it may die, as it comes; and what happens then.
         self.moments: list[str] = []
         self.at_moment: Callable[[str], None] = lambda _name: None
@@ -210,12 +210,6 @@ class RehearsalNode(SimulatedPve):
 class _Client(Direct):
     def close(self) -> None:
         pass
-
-
-class _Root(Direct):
-    def unlock(self, vmid: int) -> None:
-        self.pve.before_request("PUT", f"unlock/{vmid}")
-        self.pve.state.update(vmid, lock=None)
 
 
 class _Journal(Journal):

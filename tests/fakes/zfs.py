@@ -29,7 +29,13 @@ class Zfs:
     def snapshot(self, dataset: str, *names: str, at: float) -> None:
         """Make snapshots, all within one second."""
         for name in names:
-            self._rows.append({"name": f"{dataset}@{name}", "creation": int(at), "createtxg": len(self._rows) + 1})
+            row = {"name": f"{dataset}@{name}", "creation": int(at), "createtxg": len(self._rows) + 1, "userrefs": 0}
+            self._rows.append(row)
+        self._save()
+
+    def hold(self, dataset: str, name: str) -> None:
+        """Do what ``zfs hold`` does."""
+        next(row for row in self._rows if row["name"] == f"{dataset}@{name}")["userrefs"] = 1
         self._save()
 
     @property

@@ -28,6 +28,7 @@ class Rollback(JobOperation[OrderRecord]):
             snapshot=str(record.spec.get("snapshot", "")),
             operation_id=str(record.spec.get("made_before", "")),
             timeout_seconds=record.timeout_seconds,
+            start=record.spec.get("start") is True,
         )
 
     def result(self, order: Order, finding: Finding) -> OrderResult:

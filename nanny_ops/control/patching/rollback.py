@@ -75,6 +75,8 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             raise Conflict(f"Guest {guest.vmid} is on {guest.node}; send the order to the agent of that node.")
         _require_allowed(tx, agent, guest.vmid, now)
         spec = {"snapshot": row.name, "made_before": row.operation_id, "timeout_seconds": request.timeout_seconds}
+        if request.start:
+            spec["start"] = True
         return Draft(target=target.name, vmid=guest.vmid, spec=spec)
 
     def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:

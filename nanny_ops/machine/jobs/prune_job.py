@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from nanny_ops.errors import GuestLocked, MachineError, ProxmoxError
+from nanny_ops.errors import GuestLeftLocked, GuestLocked, MachineError, ProxmoxError, SnapshotHeld
 from nanny_ops.machine.interface.verbs import JobResult, ProxmoxAccess, PruneJob
 from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.procedure import access, preflight
@@ -20,6 +20,7 @@ from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
 from nanny_ops.machine.proxmox import backup, power, snapshot
 from nanny_ops.machine.proxmox.power import Guest
+from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.snapshot import Snapshot
 from nanny_ops.machine.proxmox.task import Pace, Upid
 from nanny_ops.machine.targets.target import Target
@@ -50,6 +51,7 @@ class PruneRun:
     removals: list[Removal] = field(default_factory=list)
     #: Returns the guest as a place where programs run; only the removal of images needs it.
     inside: Callable[[], Target] | None = None
+    root: RootApi = ROOT
 
     def __post_init__(self) -> None:
         """Load the progress of an earlier process."""
@@ -73,7 +75,7 @@ class PruneRun:
         return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP], removals=self.removals)
 
     def _execute(self) -> tuple[Outcome, str]:
-        """Remove the order's snapshots and summarize. Raises StepFailed, MachineError before any removal."""
+        """Remove the order's snapshots and summarize. Raises StepFailed, MachineError."""
         credentials = access.read(self.directory.parent)
         if credentials is None:
             message = "Removing snapshots needs access to the Proxmox VE API, which is not set up for jobs here."
@@ -83,7 +85,7 @@ class PruneRun:
             node = credentials.node or local_node(api, os.uname().nodename.partition(".")[0])
             pve = PveGuest(api, node, self.job.vmid, self.pace)
             guest = pve.find()
-            _await_idle(pve, self.pace)
+            _await_idle(pve, self.root, self.pace)
             preflight.check_quorum(api, credentials.pmxcfs)
             for snapshot in self.job.snapshots:
                 if snapshot.name in {done.name for done in self.removals}:
@@ -111,7 +113,7 @@ class PruneRun:
     def _remove(self, pve: PveGuest, guest: Guest, candidate: Doomed, seconds: float) -> None:
         """Remove one snapshot if it exists and its description names the operation given in the order.
 
-        Waits ``seconds`` for its task: merging a disk of terabytes takes long.
+        Waits ``seconds`` for its task: merging a disk of terabytes takes long. Raises GuestLeftLocked.
         """
         try:
             if candidate.volume:
@@ -127,11 +129,15 @@ class PruneRun:
                 )
                 self._note(candidate, "refused", message)
             else:
-                upid = snapshot.delete(pve.api, guest, candidate.name, seconds=seconds, pace=self.pace)
+                upid = snapshot.delete(pve.api, guest, candidate.name, seconds=seconds, pace=self.pace, root=self.root)
                 self._note(candidate, "removed", _children(candidate.name, existing), upid)
+        except SnapshotHeld as error:
+            self._note(candidate, "left", error.message)
         except ProxmoxError as error:
             task = error.details.get("upid")
             self._note(candidate, "failed", error.message, task.text if isinstance(task, Upid) else "")
+            if isinstance(error, GuestLeftLocked):  # the other snapshots would only meet that lock
+                raise
 
     def _remove_backup(self, pve: PveGuest, guest: Guest, candidate: Doomed, seconds: float) -> None:
         """Remove a backup of this guest if its note or a local record names the operation. Raises ProxmoxError."""
@@ -182,11 +188,15 @@ class PruneRun:
             failed = any(removal.outcome == "failed" for removal in bad)
             nothing = Outcome.AGENT_ERROR if failed else Outcome.REFUSED
             return Outcome.PARTIAL if removed else nothing, f"{count} {reason}"
+        if held := [removal.reason for removal in self.removals if removal.outcome == "left"]:
+            return Outcome.PARTIAL if removed else Outcome.BLOCKED, " ".join([count, *held])
         return (Outcome.OK, count) if removed else (Outcome.NOTHING_TO_DO, "None of them existed any more.")
 
 
-def _await_idle(pve: PveGuest, pace: Pace) -> None:
-    """Wait for locks and tasks of the guest, for a bounded time. Raises StepFailed, ProxmoxError."""
+def _await_idle(pve: PveGuest, root: RootApi, pace: Pace) -> None:
+    """Wait for locks and tasks of the guest, for a bounded time. Raises StepFailed, MachineError."""
+    with contextlib.suppress(MachineError):  # the wait names a lock that stays
+        snapshot.clear_own_lock(pve.api, pve.find(), root)  # left by a killed removal, or by an earlier release
     try:
         power.await_idle(pve.api, pve.find(), BUSY, pace=pace)
     except GuestLocked as error:

@@ -1,4 +1,4 @@
-"""Roll a guest back to a snapshot of nanny-ops, at most once, and start it again if it ran.
+"""Roll a guest back to a snapshot of nanny-ops, at most once, and start it again if it ran or is to run.
 
 A second rollback would lose what the guest has written since the first, so after a killed supervisor only its task is
 followed, and the start made up for.
@@ -11,24 +11,59 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from nanny_ops.errors import MachineError, ProxmoxError, ProxmoxForbidden, SnapshotInTheWay
+from nanny_ops.errors import (
+    MachineError,
+    ProxmoxError,
+    ProxmoxForbidden,
+    ProxmoxGone,
+    ProxmoxUnreachable,
+    RollbackInterrupted,
+    RollbackUnsafe,
+    SnapshotInTheWay,
+)
 from nanny_ops.machine.interface.verbs import JobResult, ProxmoxAccess, RollbackJob
-from nanny_ops.machine.procedure import access, preflight
-from nanny_ops.machine.procedure.guest_rollback import GuestRollback
+from nanny_ops.machine.launch import pending_start
+from nanny_ops.machine.launch.pending_start import PendingStart
+from nanny_ops.machine.procedure import access
+from nanny_ops.machine.procedure.guest_rollback import LOCKED_MEANWHILE, GuestRollback, may_pass
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
-from nanny_ops.machine.proxmox import power, snapshot
+from nanny_ops.machine.proxmox import ha, power, snapshot
 from nanny_ops.machine.proxmox.power import Guest
+from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Pace
+from nanny_ops.machine.targets import target_lock
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import REASON_CAP
 from nanny_ops.protocol.snapshot import maker_of
 
 #: Seconds to wait for a lock or a task of the guest; after a backup the person should decide again.
 BUSY = 30.0
+#: Seconds that one attempt of the guest starter may take, with HA's rounds and its other requests.
+STARTER = power.START + ha.ROUNDS + 120
 UNCHANGED = "Nothing was changed."
+
+
+def await_starter(jobs_dir: Path, vmid: int, pace: Pace) -> None:
+    """Wait for the pause between two attempts of the guest starter, which holds the guest during each.
+
+    For a guest that does not start, those attempts take most of the time, and would block every rollback.
+    """
+    pending = _pending_start(jobs_dir, vmid)
+    if pending is None:
+        return
+    until = pace.tick() + STARTER
+    while pace.tick() < until:
+        if target_lock.holders(target_lock.folder_of(jobs_dir)).get(str(vmid)) != pending.order_id:
+            return
+        pace.sleep(power.PAUSE)
+
+
+def _pending_start(jobs_dir: Path, vmid: int) -> PendingStart | None:
+    starts = pending_start.list_pending(pending_start.folder_of(jobs_dir))
+    return next((start for start in starts if start.vmid == vmid), None)
 
 
 @dataclass
@@ -41,6 +76,7 @@ class RollbackRun:
     connect: Callable[[ProxmoxAccess], access.ApiClient] = access.connect
     pace: Pace = field(default_factory=Pace)
     now: Callable[[], float] = time.time
+    root: RootApi = ROOT
 
     def execute(self, busy: str = "") -> JobResult:
         """Finish the order and return its result; ``busy`` is the reason if another job has the guest."""
@@ -49,8 +85,14 @@ class RollbackRun:
         except (StepFailed, MachineError) as error:
             problem = (error if isinstance(error, StepFailed) else to_step_failed(error)).problem
             outcome, reason = problem.outcome, problem.reason
-            if self.journal.facts.guest_ran is not None:
+            if self.journal.facts.rolled_back:
+                outcome, reason = Outcome.TARGET_STOPPED, f"{self._done()} Whether it runs is unknown. {reason}"
+            elif self.journal.facts.guest_ran is not None:
                 outcome, reason = Outcome.UNKNOWN, f"The rollback was begun, and its end is unknown. {reason}"
+                if self.journal.facts.rollback_task:
+                    reason = f"{reason} {LOCKED_MEANWHILE}"
+            elif isinstance(error, ProxmoxUnreachable):
+                outcome, reason = Outcome.BLOCKED, f"{reason} {UNCHANGED}"
         return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP])
 
     def _execute(self, busy: str) -> tuple[Outcome, str]:
@@ -61,28 +103,38 @@ class RollbackRun:
             raise StepFailed(Outcome.NO_PROXMOX, message)
         with contextlib.closing(self.connect(credentials.access)) as api:
             node = credentials.node or local_node(api, os.uname().nodename.partition(".")[0])
-            pve = PveGuest(api, node, self.job.vmid, self.pace)
-            guest = pve.find()
             steps = GuestRollback(
-                pve=pve,
+                pve=PveGuest(api, node, self.job.vmid, self.pace),
                 name=self.job.snapshot,
                 journal=self.journal,
                 directory=self.directory,
                 job_id=self.job.job_id,
                 seconds=self.job.timeout_seconds,
                 now=self.now,
+                revives=self.job.start or _pending_start(self.directory.parent, self.job.vmid) is not None,
+                root=self.root,
+                pmxcfs=credentials.pmxcfs,
             )
             if self.journal.facts.guest_ran is not None:
-                outcome, reason = self._resume(steps, guest)
-            else:
-                preflight.check_quorum(api, credentials.pmxcfs)
-                self._check(steps, guest)
-                self.journal.note(guest_ran=power.current(api, guest).get("status") != "stopped")
-                outcome, reason = self._roll_back(steps, guest)
-            return self._restore_power(steps, outcome, reason)
+                return self._resume(steps)
+            guest = steps.pve.find()
+            self._check(steps, guest)
+            status = power.current(api, guest)
+            is_wanted = steps.revives or ha.state(status) == "started"
+            self.journal.note(guest_ran=is_wanted or status.get("status") != "stopped")
+            return self._roll_back(steps)
 
     def _check(self, steps: GuestRollback, guest: Guest) -> None:
-        """Find what Proxmox VE would refuse, before the guest is stopped. Raises StepFailed, ProxmoxError."""
+        """Find what would make the rollback fail, before the guest is stopped. Raises StepFailed, ProxmoxError."""
+        try:
+            self._check_maker(steps, guest)
+            steps.check(BUSY)
+        except ProxmoxError as error:
+            if isinstance(error, ProxmoxGone):
+                steps.pve.find()  # says where it has moved to
+            raise StepFailed(_refusal(error), f"{error.message} {UNCHANGED}") from error
+
+    def _check_maker(self, steps: GuestRollback, guest: Guest) -> None:
         name = self.job.snapshot
         found = next((item for item in snapshot.list_snapshots(steps.pve.api, guest) if item.name == name), None)
         if found is None:
@@ -90,41 +142,65 @@ class RollbackRun:
         recorded = {record.name: record.job_id for record in Records(self.directory.parent).of(guest.vmid)}
         if self.job.operation_id not in (maker_of(found.description), recorded.get(name)):
             raise StepFailed(Outcome.REFUSED, f"Nothing on the node shows that nanny-ops made {name}. {UNCHANGED}")
-        try:
-            steps.check(BUSY)
-        except SnapshotInTheWay as error:
-            raise StepFailed(Outcome.REFUSED, f"{error.message} {UNCHANGED}") from error
-        except ProxmoxError as error:
-            raise StepFailed(to_step_failed(error).problem.outcome, f"{error.message} {UNCHANGED}") from error
 
-    def _roll_back(self, steps: GuestRollback, guest: Guest) -> tuple[Outcome, str]:
-        """Stop the guest and roll it back. Raises ProxmoxError if the end of the task is unknown."""
+    def _roll_back(self, steps: GuestRollback) -> tuple[Outcome, str]:
+        """Stop the guest, roll it back and start it. Raises ProxmoxError, StepFailed if the task's end is unknown."""
         try:
             steps.run(must_run=bool(self.journal.facts.guest_ran))
+        except StepFailed as error:  # it has moved since the check
+            if steps.has_task:
+                raise
+            return error.problem.outcome, f"{error.problem.reason} {UNCHANGED}"
+        except RollbackInterrupted as error:
+            return Outcome.ROLLBACK_FAILED, f"The rollback to {steps.name} failed: {error.message}"
         except ProxmoxError as error:
             if steps.has_task:
                 raise
-            if isinstance(error, ProxmoxForbidden):
-                return Outcome.REFUSED, f"The {guest} was not rolled back: {error.message}"
-            return Outcome.ROLLBACK_FAILED, f"The rollback to {steps.name} failed: {error.message}"
-        return Outcome.OK, f"The {guest} was rolled back to {steps.name}."
+            return self._restore_power(steps, *self._not_done(error))
+        return self._restore_power(steps, Outcome.OK, self._done())
 
-    def _resume(self, steps: GuestRollback, guest: Guest) -> tuple[Outcome, str]:
-        """Wait for the task of a killed supervisor. Raises ProxmoxError."""
+    def _resume(self, steps: GuestRollback) -> tuple[Outcome, str]:
+        """Go on after a killed supervisor. Raises ProxmoxError, StepFailed."""
         if self.journal.facts.rolled_back:
-            return Outcome.OK, f"The {guest} was rolled back to {steps.name}."
+            return self._restore_power(steps, Outcome.OK, self._done())
         if steps.has_task:
-            return self._roll_back(steps, guest)
-        power.await_idle(steps.pve.api, guest, self.job.timeout_seconds, pace=self.pace)
-        return Outcome.UNKNOWN, "The job was interrupted and is not repeated; see the guest's tasks in Proxmox VE."
+            return self._roll_back(steps)
+        power.await_idle(steps.pve.api, steps.pve.find(), self.job.timeout_seconds, pace=self.pace)
+        reason = "The job was interrupted and is not repeated; see the guest's tasks in Proxmox VE."
+        return self._restore_power(steps, Outcome.UNKNOWN, reason)
+
+    def _done(self) -> str:
+        return f"Guest {self.job.vmid} was rolled back to {self.job.snapshot}."
+
+    def _not_done(self, error: ProxmoxError) -> tuple[Outcome, str]:
+        """Return the result of a rollback that has failed after the check, without a task that may still run."""
+        reason = f"Guest {self.job.vmid} was not rolled back: {error.message}"
+        if isinstance(error, ProxmoxForbidden):
+            return Outcome.REFUSED, reason
+        if isinstance(error, ProxmoxGone):
+            return Outcome.TARGET_LOST, reason
+        # A request without an answer may have started the task, and then must not be ordered again.
+        if may_pass(error) and not isinstance(error, ProxmoxUnreachable):
+            return Outcome.BLOCKED, reason
+        return Outcome.ROLLBACK_FAILED, f"The rollback to {self.job.snapshot} failed: {error.message}"
 
     def _restore_power(self, steps: GuestRollback, outcome: Outcome, reason: str) -> tuple[Outcome, str]:
-        """Start a guest that ran, also after a failure; if that fails too, the guest starter goes on trying."""
+        """Start a guest that is to run, also after a failure; if that fails too, the guest starter goes on trying."""
         if not self.journal.facts.guest_ran:
             return outcome, f"{reason} It was stopped, and stays so."
         try:
-            steps.start(must_run=True)
+            node = steps.start(must_run=True).node
         except ProxmoxError as error:
             reason = f"{reason} It could not be started, which is tried again: {error.message}"
             return Outcome.TARGET_STOPPED if outcome is Outcome.OK else outcome, reason
-        return outcome, f"{reason} It is running."
+        where = "" if node == steps.pve.node else f" on node {node}"
+        return outcome, f"{reason} It is running{where}."
+
+
+def _refusal(error: ProxmoxError) -> Outcome:
+    """Return the outcome of a rollback that its check has prevented; a rollout repeats one that is ``blocked``."""
+    if may_pass(error):
+        return Outcome.BLOCKED
+    if isinstance(error, SnapshotInTheWay | RollbackUnsafe):
+        return Outcome.REFUSED
+    return to_step_failed(error).problem.outcome

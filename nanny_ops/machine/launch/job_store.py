@@ -208,6 +208,8 @@ def _written(job: Job) -> bytes:
     for snapshot in order.get("snapshots", ()):
         if not snapshot["images"]:
             del snapshot["images"]
+    if order.get("start") is False:
+        del order["start"]
     if not isinstance(job, ScriptJob):
         return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
     del order["script"]

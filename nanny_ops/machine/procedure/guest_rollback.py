@@ -1,22 +1,70 @@
 """Check, stop, roll back and start a guest: the steps that a patch's rollback and an ordered one share."""
 
+import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-from nanny_ops.errors import GuestLocked, ProxmoxError
+from nanny_ops.errors import (
+    GuestLocked,
+    NoQuorum,
+    ProxmoxError,
+    ProxmoxForbidden,
+    ProxmoxGone,
+    ProxmoxUnauthorized,
+    RollbackInterrupted,
+    RollbackUnsafe,
+    SnapshotInTheWay,
+    TaskFailed,
+    TaskLost,
+    TaskUnfinished,
+)
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
+from nanny_ops.machine.procedure import failed_rollback
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
-from nanny_ops.machine.proxmox import ha, power, snapshot, task
+from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.proxmox import ha, power, quorum, snapshot, task, thin_pool
+from nanny_ops.machine.proxmox.guest_location import status_anywhere
 from nanny_ops.machine.proxmox.power import Guest
+from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Upid
 
-#: States in which the HA manager does nothing with a guest by itself.
-HA_AT_REST = ("", "started", "stopped", "disabled", "ignored")
+#: States in which the HA manager keeps a guest stopped, and those in which it does not move or wait for one.
+HA_STOPPED = ("stopped", "disabled")
+HA_AT_REST = ("", "started", "ignored", ha.FAILED, *HA_STOPPED)
 #: Seconds within which the job's own request to stop an HA guest is made.
 HA_STOP = 60
+#: Attempts to read a guest after a failed task, and seconds between them.
+LOOKS, LOOK_PAUSE = 8, 15.0
+#: The lock of ``pct mount``, which a failed start can leave too. It prevents a rollback, but no start.
+MOUNTED = "mounted"
+#: What to say of a task whose end nobody has seen.
+LOCKED_MEANWHILE = "The guest is stopped and locked (rollback) until that task has succeeded; see its log."
+#: Errors that no waiting mends.
+_LASTING = (
+    ProxmoxForbidden,
+    ProxmoxGone,
+    ProxmoxUnauthorized,
+    RollbackInterrupted,
+    RollbackUnsafe,
+    SnapshotInTheWay,
+    TaskFailed,
+    TaskLost,
+    TaskUnfinished,
+)
+
+
+def may_pass(error: ProxmoxError) -> bool:
+    """Return whether an obstacle may go away by itself, so that another attempt is safe and may succeed.
+
+    Such are a lock of another task, lost quorum, HA at work, and a storage or an API that does not answer.
+    """
+    if task.has_ended(error):
+        return isinstance(error, GuestLocked | NoQuorum)
+    return not isinstance(error, _LASTING)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -32,26 +80,41 @@ class GuestRollback:
     #: Time limit of the task in seconds.
     seconds: float
     now: Callable[[], float]
+    #: Whether the guest may be down because of its patch. What its failed starts have left is then cleared: the HA
+    #: state ``error`` and the lock ``mounted``. Otherwise both are a person's business.
+    revives: bool = False
+    root: RootApi = ROOT
+    pmxcfs: Path = quorum.PMXCFS
 
     @property
     def has_task(self) -> bool:
-        """Return whether a task was started that is not known to have failed."""
+        """Return whether a task was started that may have changed the guest."""
         return bool(self.journal.facts.rollback_task)
 
     def check(self, busy_seconds: float) -> None:
-        """Find what Proxmox VE would refuse, before the guest is stopped. Raises SnapshotInTheWay, ProxmoxError."""
+        """Find what would make the rollback fail, before the guest is stopped.
+
+        Raises ProxmoxError, for which see :func:`may_pass`, and StepFailed if the guest is not on this node.
+        """
         api, guest = self.pve.api, self.pve.find()
-        power.await_idle(api, guest, busy_seconds, pace=self.pve.pace)
+        self._await_free(guest, busy_seconds)
+        self._check_quorum()
+        self._check_storages(guest)
         snapshot.check_newest(api, guest, self.name)
-        ha.check(guest, status := power.current(api, guest))
+        status = power.current(api, guest)
+        self._check_volumes(guest, status)
+        if not self.revives:
+            ha.check(guest, status)
         if ha.state(status) not in HA_AT_REST:
             raise GuestLocked(f"The HA manager is at work on the {guest} ({ha.state(status)}).")
 
     def run(self, *, must_run: bool) -> None:
-        """Stop the guest and roll it back, or follow the task that does so already. Raises ProxmoxError.
+        """Stop the guest and roll it back, or follow the task that does so already.
 
-        If :attr:`has_task` holds after an error, the task may still be running. With ``must_run`` the guest starter
-        starts the guest if this job does not.
+        With ``must_run`` the guest starter starts the guest if this job does not.
+
+        Raises RollbackInterrupted, after which the guest must not be started. After any other ProxmoxError its disks
+        are unchanged, unless :attr:`has_task` holds: that task may still be running. Raises StepFailed if it has moved.
         """
         api, guest = self.pve.api, self.pve.find()
         if not self.has_task:
@@ -59,34 +122,140 @@ class GuestRollback:
         try:
             task.follow(api, Upid.parse(self.journal.facts.rollback_task), self.seconds, pace=self.pve.pace)
         except ProxmoxError as error:
-            if task.has_ended(error):
-                self.journal.note(rollback_task="")
-            raise
+            if not task.has_ended(error):
+                raise
+            raise self._settle(guest, error) from None
         self.journal.note(rolled_back=True)
 
-    def start(self, *, must_run: bool) -> None:
-        """Start the guest; with ``must_run`` the guest starter goes on trying after a failure. Raises ProxmoxError."""
-        api, guest = self.pve.api, self.pve.find()
+    def start(self, *, must_run: bool) -> Guest:
+        """Start the guest and return it on the node where it runs, which HA may choose. Raises ProxmoxError.
+
+        With ``must_run`` the guest starter goes on trying after a failure.
+        """
+        api, guest = self.pve.api, self.pve.anywhere()
         try:
-            if self.journal.facts.rolled_back:  # the lock may outlast the task
+            status = power.current(api, guest)
+            if self.journal.facts.rolled_back and status.get("lock") != MOUNTED:  # the lock may outlast the task
                 power.await_idle(api, guest, snapshot.IDLE, pace=self.pve.pace)
-            power.start(api, guest, pace=self.pve.pace)
+            if status.get("status") != "running":
+                power.start(api, guest, pace=self.pve.pace)
+            elif must_run and ha.state(status) == "request_stop":  # the job has given up before HA carried out its stop
+                self._request_of_ha(guest, "started")
         except ProxmoxError:
             if must_run:
                 self._note_start(guest, 0)
             raise
-        pending_start.remove(pending_start.folder_of(self.directory.parent), guest.vmid)
+        self._forget_start()
+        return power.locate(api, guest)
+
+    def _await_free(self, guest: Guest, seconds: float) -> None:
+        """Wait until the guest has neither a lock nor a task. Raises GuestLocked, RollbackUnsafe, ProxmoxError."""
+        api = self.pve.api
+        try:
+            power.await_idle(api, guest, seconds, pace=self.pve.pace)
+        except GuestLocked:
+            lock = power.current(api, guest).get("lock")
+            if not lock or power.running_task(api, guest):
+                raise
+            if lock == failed_rollback.LOCK:
+                way_out = failed_rollback.way_out(api, guest, self.name)
+                raise RollbackUnsafe(f"An earlier rollback has failed and left the {guest} locked. {way_out}") from None
+            if lock == MOUNTED and self.revives and not os.path.ismount(f"/var/lib/lxc/{guest.vmid}/rootfs"):
+                self.root.unlock(guest)
+            elif not snapshot.clear_own_lock(api, guest, self.root):
+                raise
+
+    def _check_quorum(self) -> None:
+        try:
+            is_quorate = quorum.is_quorate(self.pve.api, self.pmxcfs)
+        except ProxmoxForbidden:  # without quorum the task cannot set its lock, and so changes no disk
+            return
+        if not is_quorate:
+            raise NoQuorum("The cluster has no quorum, so guests can neither be rolled back nor started.")
+
+    def _check_storages(self, guest: Guest) -> None:
+        """Raise ProxmoxError if a storage of the guest is inactive; the task would find that only after the stop."""
+        api = self.pve.api
+        for storage in snapshot.storages_of(guest, api.get(f"{guest.path}/config") or {}):
+            path = f"nodes/{guest.node}/storage/{storage}/status"
+            try:
+                status = api.get(path)
+            except ProxmoxForbidden:
+                status = self.root.get(path)
+            if not (status or {}).get("active"):
+                raise ProxmoxError(f"Storage {storage} is not active on {guest.node}; see 'pvesm status'.")
+
+    def _check_volumes(self, guest: Guest, status: dict[str, Any]) -> None:
+        """Raise RollbackUnsafe if the snapshot is incomplete, or if the task would lose a volume or miss one."""
+        api = self.pve.api
+        if any(found.name == self.name and found.state for found in snapshot.list_snapshots(api, guest)):
+            raise RollbackUnsafe(f"Snapshot {self.name} is incomplete, since its creation or removal has failed.")
+        if status.get("status") == "stopped" and (advice := thin_pool.lost_volume_advice(api, guest, self.name)):
+            raise RollbackUnsafe(f"A rollback needs all volumes of the {guest}. {advice}")
+        if obstacle := thin_pool.rollback_obstacle(api, guest):
+            raise RollbackUnsafe(obstacle)
 
     def _begin(self, guest: Guest, *, must_run: bool) -> None:
         status = power.current(self.pve.api, guest)
         if must_run:
             self._note_start(guest, HA_STOP if ha.manages(status) else 0)
         # The task stops the guest behind the back of HA, which would try to start it and then relocate it.
-        if ha.manages(status) and (status.get("status") != "stopped" or ha.state(status) == "started"):
-            power.stop(self.pve.api, guest, pace=self.pve.pace)
+        if ha.manages(status):
+            self._stop_through_ha(guest, status, must_run=must_run)
         self.journal.note(rollback_task=snapshot.begin_rollback(self.pve.api, guest, self.name).text)
+
+    def _stop_through_ha(self, guest: Guest, status: dict[str, Any], *, must_run: bool) -> None:
+        """Have HA keep the guest stopped. Raises ProxmoxError; StepFailed if HA has moved it meanwhile."""
+        if status.get("status") != "stopped" and ha.state(status) != ha.FAILED:
+            power.stop(self.pve.api, guest, pace=self.pve.pace)
+        elif must_run or ha.state(status) not in HA_STOPPED:
+            # Proxmox VE refuses to stop a guest that is down, although HA may keep trying to start it.
+            self._request_of_ha(guest, "stopped")
+            self._await_ha_stopped(guest)
+        try:
+            self.pve.find()
+        except StepFailed:
+            if must_run:
+                self._request_of_ha(guest, "started")
+                self._forget_start()
+            raise
+        self._await_free(guest, HA_STOP)
+
+    def _request_of_ha(self, guest: Guest, state: str) -> None:
+        ha.restore_state(self.pve.api, guest, state, pace=self.pve.pace, local_api=self.root)
+
+    def _await_ha_stopped(self, guest: Guest) -> None:
+        """Wait until HA has given up its attempts to start the guest. Raises GuestLocked, ProxmoxError."""
+        pace = self.pve.pace
+        until = pace.tick() + ha.ROUNDS
+        while (state := ha.state(status_anywhere(self.pve.api, guest))) not in HA_STOPPED:
+            if pace.tick() >= until:
+                raise GuestLocked(f"The HA manager is at work on the {guest} ({state}).")
+            if state == ha.FAILED:  # its last attempt was under way
+                self._request_of_ha(guest, "stopped")
+            pace.sleep(ha.PAUSE)
+
+    def _settle(self, guest: Guest, failure: ProxmoxError) -> ProxmoxError:
+        """Return the error for a failed task, and record whether the guest may be started."""
+        for _ in range(LOOKS):
+            try:
+                error = failed_rollback.settle(self.pve.api, self.root, guest, self.name, failure)
+            except ProxmoxError:
+                self.pve.pace.sleep(LOOK_PAUSE)
+                continue
+            if isinstance(error, RollbackInterrupted):
+                # The starter would start it on half of its disks as soon as the admin unlocks it. The task stays in
+                # the journal, so that another supervisor reports the same error.
+                self._forget_start()
+            else:
+                self.journal.note(rollback_task="")
+            return error
+        return failed_rollback.unseen(self.pve.api, guest, self.name, failure)
 
     def _note_start(self, guest: Guest, own_seconds: int) -> None:
         """Record that the guest has to run; a stop within ``own_seconds`` is this job's."""
         pending = PendingStart(vmid=guest.vmid, kind=guest.kind, order_id=self.job_id, since=self.now() + own_seconds)
         pending_start.add(pending_start.folder_of(self.directory.parent), pending)
+
+    def _forget_start(self) -> None:
+        pending_start.remove(pending_start.folder_of(self.directory.parent), self.pve.vmid)

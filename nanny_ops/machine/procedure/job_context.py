@@ -16,6 +16,7 @@ from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
 from nanny_ops.machine.proxmox.quorum import PMXCFS
+from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Api, Pace
 from nanny_ops.machine.targets.script_run import ScriptRun
 from nanny_ops.machine.targets.target import Target
@@ -51,6 +52,8 @@ class JobContext:
     is_clone: bool = False
     #: Mount point of the cluster file system.
     pmxcfs: Path = PMXCFS
+    #: Root's commands on this node.
+    root: RootApi = ROOT
     now: Callable[[], datetime] = clock.now
     pace: Pace = field(default_factory=Pace)
     log: Callable[[BaseException], None] = lambda _wrong: None

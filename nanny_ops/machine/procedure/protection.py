@@ -10,10 +10,12 @@ from datetime import UTC, datetime
 from typing import Any
 
 from nanny_ops.errors import (
+    GuestLeftLocked,
     GuestLocked,
     NoQuorum,
     ProxmoxError,
     ProxmoxUnreachable,
+    SnapshotHeld,
     SnapshotImpossible,
     TaskUnfinished,
 )
@@ -173,7 +175,14 @@ def release(context: JobContext, *, needless: bool) -> str:
             context.records.remove(record)
     remaining = [record for record in recorded if record.name in existing]
     for record in _stale(context, remaining, needless):
-        snapshot.delete(pve.api, guest, record.name, pace=context.pace)
+        try:
+            snapshot.delete(pve.api, guest, record.name, pace=context.pace, root=context.root)
+        except SnapshotHeld as error:
+            context.notes.append(error.message)
+            continue
+        except GuestLeftLocked as error:
+            context.remember(lock_left=error.message[:4096])
+            raise
         context.records.remove(record)
         removed += 1
         _note_removed(context, record.name)

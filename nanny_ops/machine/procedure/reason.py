@@ -41,6 +41,7 @@ def of_job(context: JobContext, run_result: RunResult, *, restored: bool) -> str
     words.append(_snapshot(context, run_result))
     if facts.script_begun:
         words.append(facts.protection_remark)
+    words.append(facts.lock_left)
     return " ".join(filter(None, words))
 
 

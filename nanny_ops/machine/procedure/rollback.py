@@ -2,23 +2,27 @@
 
 from contextlib import suppress
 
-from nanny_ops.errors import ProxmoxError, SnapshotInTheWay, TaskLost, TaskUnfinished
+from nanny_ops.errors import MachineError, ProxmoxError, ProxmoxGone, ProxmoxUnreachable, RollbackInterrupted
 from nanny_ops.machine.procedure import guest_state, probe
-from nanny_ops.machine.procedure.guest_rollback import GuestRollback
+from nanny_ops.machine.procedure.guest_rollback import LOCKED_MEANWHILE, GuestRollback, may_pass
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import snapshot
+from nanny_ops.protocol.logic import health
+from nanny_ops.protocol.logic.health import Health
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.text import clock
 
 #: Seconds that the task may take; nobody is there to give it more, and a large disk on Ceph is rewritten.
 SECONDS = 4 * 3600.0
-#: Attempts at a rollback of a locked guest, and seconds between them.
-TRIES, PAUSE = 3, 30.0
-#: Attempts to start the guest afterwards.
-STARTS = 4
+#: Seconds for which an obstacle that may pass is waited out. The guest is broken, and nobody else will roll it back.
+PATIENCE = 1800.0
+#: Seconds between two attempts, and attempts to start the guest afterwards.
+PAUSE, STARTS = 30.0, 4
 
 
 def possible(context: JobContext) -> bool:
@@ -29,46 +33,74 @@ def possible(context: JobContext) -> bool:
 
 
 def roll_back(context: JobContext) -> str:
-    """Roll the guest back, start it, and run the same probes as before. Raises StepFailed."""
+    """Roll the guest back, start it, and run the same probes as before; the journal gets the end. Raises StepFailed."""
+    try:
+        return _roll_back(context)
+    except StepFailed as error:
+        # Whatever has failed, the guest was changed; an end such as "moved" would say that it was not.
+        context.remember(end=StepEnd.ROLLBACK_FAILED)
+        raise StepFailed(Outcome.ROLLBACK_FAILED, error.problem.reason, end=StepEnd.ROLLBACK_FAILED) from error
+
+
+def _roll_back(context: JobContext) -> str:
     protection = context.journal.facts.protection
     if protection is None:
         raise StepFailed(Outcome.ROLLBACK_FAILED, "The job has no snapshot to roll back to.")
-    name = protection.name
     if context.pve is None:
-        raise StepFailed(Outcome.ROLLBACK_FAILED, f"The rollback to {name} failed: {context.no_pve}")
+        raise StepFailed(Outcome.ROLLBACK_FAILED, f"The rollback to {protection.name} failed: {context.no_pve}")
     ran = not context.journal.facts.was_stopped
     steps = GuestRollback(
         pve=context.pve,
-        name=name,
+        name=protection.name,
         journal=context.journal,
         directory=context.directory,
         job_id=context.job.job_id,
         seconds=SECONDS,
         now=lambda: context.now().timestamp(),
+        revives=True,
+        root=context.root,
+        pmxcfs=context.pmxcfs,
     )
     if not context.journal.facts.rolled_back:  # if true, an earlier supervisor rolled back and was killed
-        if not steps.has_task:
-            _note_discarded(context, protection)
-        _restore_snapshot(context, steps, ran=ran)
+        _restore_snapshot(context, steps, protection, ran=ran)
     context.journal.note(started_guest=not ran)
-    _start(context, steps, ran=ran)
-    guest_state.await_ready(context, check_cancelled=False)
-    if problem := _problem(context):
-        raise StepFailed(Outcome.ROLLBACK_FAILED, f"Rolled back to {name}, but {problem}"[:2000])
-    if not any(one.healthy for one in context.probes if one.stage == "after_rollback"):
-        return f"Rolled back to {name}; the guest runs, but no probe has shown that it is healthy."
-    return f"Rolled back to {name}; the guest is as healthy as before."
+    if unseen := _start(context, steps, ran=ran):
+        return _leave_unchecked(context, steps.name, unseen)
+    found = _check(context)
+    # The probes do not need the API, so its failure excuses no loss that they have seen.
+    if not found.is_acceptable and (unseen := _out_of_sight(context.pve, is_worse=found.state == "worse")):
+        return _leave_unchecked(context, steps.name, unseen)
+    if not found.is_acceptable:
+        raise StepFailed(Outcome.ROLLBACK_FAILED, found.after_rollback(steps.name))
+    context.remember(end=StepEnd.ROLLED_BACK)
+    return found.after_rollback(steps.name)
 
 
-def _problem(context: JobContext) -> str:
-    """Return how the guest is worse off than before the patch; empty if it is not."""
-    results = probe.run_until_healthy(context, "after_rollback", check_cancelled=False)
-    failures = [f"{item.name}: {item.reason}" for item in probe.newly_unhealthy(context, results)]
-    lost = [change.text for change in result.changes(context, "after_rollback") or () if change.is_lost_now]
-    if failures or lost:
-        return f"the guest is still not healthy: {'; '.join(failures or lost)}"
-    watch = result.watch(context, "after_rollback")
-    return f"whether the guest is healthy is unknown. {watch.reason}" if watch and watch.result == "unknown" else ""
+def _check(context: JobContext) -> Health:
+    """Compare the started guest with its state before the patch."""
+    try:
+        guest_state.await_ready(context, check_cancelled=False)
+    except StepFailed as error:
+        return Health("unknown", error.problem.reason)
+    probes = probe.run_until_healthy(context, "after_rollback", check_cancelled=False)
+    changes = result.changes(context, "after_rollback")
+    return health.compare(probes, probe.not_passed_before(context), changes, result.watch(context, "after_rollback"))
+
+
+def _out_of_sight(pve: PveGuest, *, is_worse: bool) -> str:
+    """Return why this node could not have checked the guest; empty if it could."""
+    try:
+        node = pve.anywhere().node
+    except ProxmoxError as error:
+        return "" if is_worse else f"This node has lost sight of the guest: {error.message}"
+    return "" if node == pve.node else f"The guest is on node {node} now, and was not checked there yet."
+
+
+def _leave_unchecked(context: JobContext, name: str, why: str) -> str:
+    """Leave the check to the rollout, and drop what the probes have made of a guest that was not there."""
+    context.probes[:] = [found for found in context.probes if found.stage != "after_rollback"]
+    context.remember(end=StepEnd.ROLLED_BACK_UNCHECKED, watch_after_rollback=None, changes_after_rollback=None)
+    return f"Rolled back to {name}. {why}"
 
 
 def _note_discarded(context: JobContext, protection: Protection) -> None:
@@ -78,44 +110,66 @@ def _note_discarded(context: JobContext, protection: Protection) -> None:
         context.remember(discarded_seconds=max(0, round((context.now() - clock.parse_stamp(made_at)).total_seconds())))
 
 
-def _restore_snapshot(context: JobContext, steps: GuestRollback, *, ran: bool) -> None:
-    """Roll the guest back, which stops it; another task is sent only after the last has failed. Raises StepFailed."""
-    for left in range(TRIES - 1, -1, -1):
+def _restore_snapshot(context: JobContext, steps: GuestRollback, protection: Protection, *, ran: bool) -> None:
+    """Roll the guest back, which stops it; another task is sent only if the last changed nothing. Raises StepFailed."""
+    until = context.pace.tick() + PATIENCE
+    while True:
         try:
             if not steps.has_task:
                 steps.check(snapshot.IDLE)
+                _note_discarded(context, protection)
             steps.run(must_run=ran)
+        except StepFailed as error:
+            advice = f"It still has the patch; 'nanny-ops snapshot rollback {steps.name}' rolls it back where it is."
+            reason = f"The rollback to {steps.name} failed: {error.problem.reason} {advice}"
+            raise StepFailed(Outcome.ROLLBACK_FAILED, reason) from error
         except ProxmoxError as error:
-            is_final = isinstance(error, TaskUnfinished | TaskLost) if steps.has_task else False
-            if not left or is_final or isinstance(error, SnapshotInTheWay):
-                raise _give_up(steps, error, ran=ran) from error
+            # After ProxmoxGone, the next attempt finds out where the guest is.
+            if context.pace.tick() >= until or not (may_pass(error) or isinstance(error, ProxmoxGone)):
+                raise StepFailed(Outcome.ROLLBACK_FAILED, _give_up(steps, error, ran=ran)) from error
             context.pace.sleep(PAUSE)
         else:
             return
 
 
-def _give_up(steps: GuestRollback, error: ProxmoxError, *, ran: bool) -> StepFailed:
-    """Return the failure of a rollback, and start a guest that ran unless the task may still be at work."""
+def _give_up(steps: GuestRollback, error: ProxmoxError, *, ran: bool) -> str:
+    """Start a guest that ran if its disks are unchanged, and return the reason with the guest's state."""
+    failure = f"The rollback to {steps.name} failed: {error.message}"
+    if isinstance(error, RollbackInterrupted):
+        return failure
     if steps.has_task:
         later = " The guest is started once it is free." if ran else ""
-        reason = f"The rollback to {steps.name} was begun, and its end is unknown: {error.message}{later}"
-        return StepFailed(Outcome.ROLLBACK_FAILED, reason)
+        unknown = f"The rollback to {steps.name} was begun, and its end is unknown: {error.message}"
+        return f"{unknown} {LOCKED_MEANWHILE}{later}"
     if ran:
-        with suppress(ProxmoxError):  # the guest starter goes on trying
+        with suppress(MachineError, StepFailed):  # the guest starter goes on trying
             steps.start(must_run=True)
-    return StepFailed(Outcome.ROLLBACK_FAILED, f"The rollback to {steps.name} failed: {error.message}")
+    states = {
+        "running": "The guest is running, and still has the patch.",
+        "stopped": "The guest is stopped, and still has the patch.",
+    }
+    return f"{failure} {states.get(steps.pve.left_in(), 'Whether the guest is running is unknown.')}"
 
 
-def _start(context: JobContext, steps: GuestRollback, *, ran: bool) -> None:
-    """Start the guest; if it ran before and cannot be started, it is started later. Raises StepFailed."""
-    for left in range(STARTS - 1, -1, -1):
-        try:
-            steps.start(must_run=ran)
-        except ProxmoxError as error:
-            if not left:
-                later = " It will be started as soon as possible." if ran else ""
-                message = f"Rolled back to {steps.name}, but the guest could not be started: {error.message}{later}"
-                raise StepFailed(Outcome.ROLLBACK_FAILED, message) from error
+def _start(context: JobContext, steps: GuestRollback, *, ran: bool) -> str:
+    """Start the guest, and return why this node cannot check it; empty if it can. Raises StepFailed.
+
+    A guest that ran before and cannot be started now is started later.
+    """
+    errors: list[ProxmoxError] = []
+    while len(errors) < STARTS:
+        if errors:
             context.pace.sleep(PAUSE)
+        try:
+            node = steps.start(must_run=ran).node
+        except ProxmoxError as error:
+            errors.append(error)
         else:
-            return
+            return "" if node == steps.pve.node else f"The guest runs on node {node}, and was not checked there yet."
+    later = " It will be started as soon as possible." if ran else ""
+    # The first failure has the cause; later ones often only meet what it has left, such as HA's state "error".
+    failures = [failure for failure in errors if not isinstance(failure, ProxmoxUnreachable)]
+    if not failures:
+        return f"This node has lost sight of the guest, which may still be stopped: {errors[0].message}{later}"
+    reason = f"Rolled back to {steps.name}, but the guest could not be started: {failures[0].message}{later}"
+    raise StepFailed(Outcome.ROLLBACK_FAILED, reason)

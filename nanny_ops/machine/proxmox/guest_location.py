@@ -28,6 +28,11 @@ class Guest:
         """Return its resource ID in the HA manager."""
         return f"{'ct' if self.kind == 'lxc' else 'vm'}:{self.vmid}"
 
+    @property
+    def program(self) -> str:
+        """Return the command with which an admin manages it."""
+        return "pct" if self.kind == "lxc" else "qm"
+
     def __str__(self) -> str:
         """Return its name for messages."""
         where = "" if self.node == HERE else f" on {self.node}"

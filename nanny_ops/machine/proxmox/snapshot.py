@@ -6,10 +6,20 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from nanny_ops.errors import ProxmoxError, SnapshotImpossible, SnapshotInTheWay, TaskFailed, ValidationFailed
+from nanny_ops.errors import (
+    GuestLeftLocked,
+    MachineError,
+    ProxmoxError,
+    SnapshotHeld,
+    SnapshotImpossible,
+    SnapshotInTheWay,
+    TaskFailed,
+    ValidationFailed,
+)
 from nanny_ops.machine.proxmox import zfs
-from nanny_ops.machine.proxmox.power import Guest, await_idle
-from nanny_ops.machine.proxmox.task import PACE, Api, Pace, TaskEnd, Upid, follow
+from nanny_ops.machine.proxmox.power import Guest, await_idle, current, running_task
+from nanny_ops.machine.proxmox.root import ROOT, RootApi
+from nanny_ops.machine.proxmox.task import PACE, Api, Pace, TaskEnd, Upid, follow, has_ended
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.snapshot import PREFIX
 from nanny_ops.protocol.text.plural import first_of
@@ -20,8 +30,12 @@ SECONDS = 3600.0
 IDLE = 120.0
 #: Maximum length of a name and of a description in Proxmox VE.
 MAX_NAME, MAX_DESCRIPTION = 40, 8192
-#: Snapshots, and commands to remove them, that the refusal of a rollback names.
-NAMED = 4
+#: Snapshots that a sentence names, and that one ``zfs destroy`` does.
+NAMED, PER_COMMAND = 4, 12
+#: Characters of all commands in the refusal of a rollback. A reason has a limit, and a command must never be cut.
+MAX_COMMANDS = 2000
+#: The locks that Proxmox VE leaves on a guest if the task that makes or removes a snapshot does not get to its end.
+LOCKS = ("snapshot", "snapshot-delete")
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{1,39}")
 _MISSING = re.compile(r"snapshot '[^']*' does not exist")
 
@@ -36,6 +50,8 @@ class Snapshot:
     parent: str = ""
     #: The task that created it; only known right after :func:`create`.
     upid: str = ""
+    #: ``prepare`` or ``delete`` while a task makes or removes it, and after such a task has failed; else empty.
+    state: str = ""
 
     @property
     def own(self) -> bool:
@@ -53,7 +69,13 @@ def list_snapshots(api: Api, guest: Guest) -> list[Snapshot]:
     """Return a guest's snapshots, oldest first, without the entry for the current state."""
     rows: list[dict[str, Any]] = api.get(f"{guest.path}/snapshot") or []
     snapshots = [
-        Snapshot(str(row["name"]), int(row["snaptime"]), str(row.get("description", "")), str(row.get("parent", "")))
+        Snapshot(
+            name=str(row["name"]),
+            made=int(row["snaptime"]),
+            description=str(row.get("description", "")),
+            parent=str(row.get("parent", "")),
+            state=str(row.get("snapstate", "")),
+        )
         for row in rows
         if "snaptime" in row
     ]
@@ -101,14 +123,14 @@ def check_newest(api: Api, guest: Guest, name: str) -> None:
         for snapshot in listed
         if created is not None and (snapshot.made > created or snapshot.parent == name)
     ]
-    program = "pct" if guest.kind == "lxc" else "qm"
-    said, commands = [], []
+    said: list[str] = []
+    commands: list[str] = []
     if newer and (storages := _newest_only(api, guest, name)):
         said.append(
             f"Storage {', '.join(storages)} can only be rolled back to the newest snapshot, but {', '.join(newer)} "
             f"came after {name}."
         )
-        commands.append(f"'{program} delsnapshot {guest.vmid} {newer[-1]}'")
+        commands += [f"'{guest.program} delsnapshot {guest.vmid} {other}'" for other in reversed(newer)]
     unlisted = _unlisted_newer(api, guest, name, {snapshot.name for snapshot in listed})
     foreign = list(dict.fromkeys(other for names in unlisted.values() for other in names))
     if foreign:
@@ -116,30 +138,52 @@ def check_newest(api: Api, guest: Guest, name: str) -> None:
             f"ZFS can only be rolled back to its newest snapshot, and has newer ones than {name} that Proxmox VE does "
             f"not list: {first_of(foreign, NAMED)}. nanny-ops removes no snapshot of another tool; pause that tool."
         )
-        commands += [_destroy_command(dataset, names) for dataset, names in unlisted.items()]
+        for dataset, names in unlisted.items():
+            commands += _destroy_commands(dataset, names)
     if said:
-        remedy = f"Remove each ({first_of(commands, NAMED)}), then '{program} rollback {guest.vmid} {name}'."
-        raise SnapshotInTheWay(" ".join([*said, remedy]), newer=[*newer, *foreign])
+        raise SnapshotInTheWay(" ".join([*said, _remedy(guest, name, commands)]), newer=[*newer, *foreign])
+
+
+def _remedy(guest: Guest, name: str, commands: Sequence[str]) -> str:
+    """Return the advice to run the commands, as many as fit, and then to roll back."""
+    shown = list(commands)
+    while len(shown) > 1 and len(", ".join(shown)) > MAX_COMMANDS:
+        shown.pop()
+    if len(shown) < len(commands):
+        return f"Remove these ({', '.join(shown)}); 'nanny-ops snapshot rollback {name}' then names the next."
+    return f"Remove each ({', '.join(shown)}), then '{guest.program} rollback {guest.vmid} {name}'."
 
 
 def _unlisted_newer(api: Api, guest: Guest, name: str, listed: Collection[str]) -> dict[str, list[str]]:
     """Return by dataset the newer snapshots that only ZFS knows, as far as they can be read."""
-    pools = {storage: pool for storage, row in storage_options(api).items() if (pool := zfs.pool_of(row))}
-    if not pools:
-        return {}
     found = {}
     with suppress(ProxmoxError):  # a rollback that may work is tried
-        for disk in disks_of(guest, api.get(f"{guest.path}/snapshot/{name}/config") or {}):
-            if (storage := disk.partition(":")[0]) in pools:
-                dataset = zfs.dataset_of(pools[storage], disk)
-                found[dataset] = [other for other in zfs.newer_than(dataset, name) if other not in listed]
+        for dataset in _datasets(api, guest, name):
+            found[dataset] = [other for other in zfs.newer_than(dataset, name) if other not in listed]
     return {dataset: names for dataset, names in found.items() if names}
 
 
-def _destroy_command(dataset: str, names: Sequence[str]) -> str:
-    """Return the command for the admin that removes snapshots; ``first%last`` means these two and all between."""
-    chosen = names[0] if len(names) == 1 else f"{names[0]}%{names[-1]}"
-    return f"'zfs destroy {dataset}@{chosen}'"
+def _datasets(api: Api, guest: Guest, name: str) -> list[str]:
+    """Return the ZFS datasets of the disks that a snapshot holds. Raises ProxmoxError."""
+    pools = {storage: pool for storage, row in storage_options(api).items() if (pool := zfs.pool_of(row))}
+    if not pools:
+        return []
+    disks = disks_of(guest, api.get(f"{guest.path}/snapshot/{name}/config") or {})
+    return [zfs.dataset_of(pools[storage], disk) for disk in disks if (storage := disk.partition(":")[0]) in pools]
+
+
+def _destroy_commands(dataset: str, names: Sequence[str]) -> list[str]:
+    """Return the commands for the admin that remove exactly these snapshots.
+
+    A range, ``first%last``, would also take those between that Proxmox VE lists or that its replication needs.
+    """
+    commands = []
+    for first in range(0, len(names), PER_COMMAND):
+        argument = f"{dataset}@{','.join(names[first : first + PER_COMMAND])}"
+        if " " in argument:  # the only character that ZFS allows and a shell reads
+            argument = f'"{argument}"'
+        commands.append(f"'zfs destroy {argument}'")
+    return commands
 
 
 def _newest_only(api: Api, guest: Guest, name: str) -> list[str]:
@@ -177,20 +221,86 @@ def storages_of(guest: Guest, conf: Mapping[str, Any]) -> list[str]:
     return sorted({volume.partition(":")[0] for volume in disks_of(guest, conf)})
 
 
-def delete(api: Api, guest: Guest, name: str, *, seconds: float = SECONDS, pace: Pace = PACE) -> str:
+def delete(
+    api: Api,
+    guest: Guest,
+    name: str,
+    *,
+    seconds: float = SECONDS,
+    pace: Pace = PACE,
+    root: RootApi = ROOT,
+    force: bool = False,
+) -> str:
     """Remove one of our snapshots and return the task's UPID, empty if it did not exist any more.
 
-    Raises as :func:`create`.
+    With ``force``, Proxmox VE forgets the snapshot even if a disk has none to remove. A failed task leaves the guest
+    locked, so that it can neither start nor be backed up; ``root`` removes that lock.
+
+    Raises SnapshotHeld before anything is changed, GuestLeftLocked if the lock may have stayed, and as :func:`create`.
     """
     _own(name)
+    _check_not_held(api, guest, name)
+    options = {"force": 1} if force else {}
     try:
-        end = _run_task(api, guest, lambda: api.delete(f"{guest.path}/snapshot/{name}"), seconds, pace)
+        end = _run_task(api, guest, lambda: api.delete(f"{guest.path}/snapshot/{name}", **options), seconds, pace)
     except ProxmoxError as error:
         text = str(error.details.get("exit_status", error.details.get("reason", "")))
-        if not _MISSING.search(text):
-            raise
-        return ""
+        if _MISSING.search(text):
+            return ""
+        if has_ended(error):
+            _unlock_after(error, api, guest, root)
+        elif "upid" in error.details:
+            message = f"{error.message} The {guest} is locked until that task has succeeded. {_how_to_unlock(guest)}"
+            raise GuestLeftLocked(message, **error.details) from error
+        raise
     return end.upid.text
+
+
+def clear_own_lock(api: Api, guest: Guest, root: RootApi = ROOT) -> bool:
+    """Remove the lock that a failed or killed task has left with one of our snapshots; return whether there was one.
+
+    Raises MachineError.
+    """
+    if current(api, guest).get("lock") not in LOCKS:
+        return False
+    if not any(snapshot.own and snapshot.state for snapshot in list_snapshots(api, guest)):
+        return False
+    if running_task(root, guest):  # a token may not see the tasks of other users
+        return False
+    root.unlock(guest)
+    return True
+
+
+def _check_not_held(api: Api, guest: Guest, name: str) -> None:
+    """Raise SnapshotHeld if ZFS would refuse the removal, which Proxmox VE finds only after it has begun."""
+    held = []
+    with suppress(ProxmoxError):  # a removal that may work is tried, since its lock can be removed
+        held = [dataset for dataset in _datasets(api, guest, name) if zfs.is_held(dataset, name)]
+    if held:
+        raise SnapshotHeld(
+            f"Snapshot {name} stays for now, since another tool holds it on ZFS; "
+            f"'zfs holds {held[0]}@{name}' names that tool."
+        )
+
+
+def _unlock_after(failure: ProxmoxError, api: Api, guest: Guest, root: RootApi) -> None:
+    """Remove the lock of a failed removal, if it has left one. Raises GuestLeftLocked."""
+    try:
+        clear_own_lock(api, guest, root)
+        if current(api, guest).get("lock") != "snapshot-delete" or "lock" in failure.details:
+            return  # a task that has met a lock has set none
+        problem = ""
+    except MachineError as error:
+        problem = f" It could not be unlocked: {error.message}"
+    raise GuestLeftLocked(
+        f"The failed removal of a snapshot may have left the {guest} locked (snapshot-delete), so that it can neither "
+        f"start nor be backed up. {_how_to_unlock(guest)} {failure.message}{problem}",
+        **failure.details,
+    ) from failure
+
+
+def _how_to_unlock(guest: Guest) -> str:
+    return f"If it is locked and no task of it runs, run '{guest.program} unlock {guest.vmid}'."
 
 
 def name_for(purpose: str) -> str:

@@ -49,7 +49,17 @@ def dataset_of(pool: str, disk: str) -> str:
 
 def list_snapshots(dataset: str, depth: int = 1) -> list[ZfsSnapshot]:
     """Return the snapshots of a dataset, with ``depth`` 2 also of its children, oldest first. Raises ProxmoxError."""
-    argv = ["zfs", "list", "-H", "-p", "-t", "snapshot", "-o", "name,creation", "-s", "createtxg", "-d", str(depth)]
+    return [ZfsSnapshot(owner, name, int(made)) for owner, name, made in _list(dataset, "creation", depth)]
+
+
+def is_held(dataset: str, name: str) -> bool:
+    """Return whether ``zfs hold`` keeps a snapshot from its removal, as replication tools do. Raises ProxmoxError."""
+    return any(found == name and int(holds) > 0 for _, found, holds in _list(dataset, "userrefs", 1))
+
+
+def _list(dataset: str, column: str, depth: int) -> list[tuple[str, str, str]]:
+    """Return dataset, name and one numeric property of each snapshot, oldest first. Raises ProxmoxError."""
+    argv = ["zfs", "list", "-H", "-p", "-t", "snapshot", "-o", f"name,{column}", "-s", "createtxg", "-d", str(depth)]
     failure = f"The ZFS snapshots of {dataset} cannot be listed"
     try:
         result = run([*argv, dataset], timeout=SECONDS, cap=MAX_OUTPUT)
@@ -60,8 +70,7 @@ def list_snapshots(dataset: str, depth: int = 1) -> list[ZfsSnapshot]:
         return []
     if result.exit_code != 0 or result.stdout_truncated:
         raise ProxmoxError(f"{failure}: {said or 'there are too many, or zfs takes too long'}.")
-    rows = re.findall(r"^([^@\n]+)@(.+)\t(\d+)$", result.stdout.decode("utf-8", "replace"), re.MULTILINE)
-    return [ZfsSnapshot(owner, name, int(made)) for owner, name, made in rows]
+    return re.findall(r"^([^@\n]+)@(.+)\t(\d+)$", result.stdout.decode("utf-8", "replace"), re.MULTILINE)
 
 
 def newer_than(dataset: str, name: str) -> list[str]:

@@ -6,29 +6,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Protocol
 
-from nanny_ops.errors import ProxmoxError
-from nanny_ops.machine.proxmox.pvesh import TIMEOUT, Pvesh
+from nanny_ops.machine.proxmox.root import RootApi
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
-from nanny_ops.protocol.logic.package_list import plain
-
-
-class RootApi(Api, Protocol):
-    """The API as root, for what no token may do that is limited to a pool."""
-
-    def unlock(self, vmid: int) -> None:
-        """Remove the lock of a container of this node. Raises MachineError."""
-
-
-class Root(Pvesh):
-    """Root's commands on this node."""
-
-    def unlock(self, vmid: int) -> None:
-        """Remove the lock of a container; the API has no call for that. Raises MachineError."""
-        result = self.run(["pct", "unlock", str(vmid)], timeout=TIMEOUT, env=self.environ, cwd="/")
-        if result.exit_code != 0:
-            raise ProxmoxError(f"'pct unlock {vmid}' failed: {plain(result.stderr.decode('utf-8', 'replace')[:300])}")
 
 
 @dataclass(frozen=True)

@@ -21,7 +21,6 @@ from nanny_ops.protocol.rehearsal import POOL, first_name
 
 #: Seconds for which a job waits for other tasks of both guests, between two looks at them, and for a task of its own.
 PATIENCE, PAUSE, SECONDS = 300.0, 5.0, 1800.0
-_SNAPSHOT_LOCKS = ("snapshot", "snapshot-delete")
 
 
 def has_mark(conf: Conf, clone: PendingClone) -> bool:
@@ -109,11 +108,11 @@ class _Removal:
             return
         guest, conf, ours = found
         lock = conf.get("lock")
-        is_ours = ours and ((lock == "disk" and clone.copying) or (lock in _SNAPSHOT_LOCKS and "snapstate" in ours))
+        is_ours = ours and ((lock == "disk" and clone.copying) or (lock in snapshot.LOCKS and "snapstate" in ours))
         if is_ours or clone.onboot_off:
             self._note(blocked=True)
         if is_ours:
-            self.node.root.unlock(guest.vmid)
+            self.node.root.unlock(guest)
         if clone.onboot_off and not int(conf.get("onboot", 0)):
             self.node.root.put(f"{guest.path}/config", onboot=1)
         if self.clone.blocked and clone.onboot:
@@ -165,7 +164,7 @@ class _Removal:
 
     def _destroy_as_root(self, guest: Guest, conf: Conf) -> None:
         if conf.get("lock") in ("create", "destroyed"):
-            self.node.root.unlock(guest.vmid)
+            self.node.root.unlock(guest)
         self._destroy_with(self.node.root, guest, conf)
 
     def _destroy_with(self, api: Api, guest: Guest, conf: Conf) -> None:
@@ -181,6 +180,7 @@ class _Removal:
         guest, api = found[0], self.node.api
         power.await_idle(api, guest, max(0.0, self.until - self.node.pace.tick()), pace=self.node.pace)
         # A killed task may have left it on only some disks.
-        force = {"force": 1} if "snapstate" in found[2] else {}
-        upid = Upid.parse(api.delete(f"{guest.path}/snapshot/{self.clone.snapshot}", **force))
-        follow(api, upid, SECONDS, pace=self.node.pace)
+        force = "snapstate" in found[2]
+        snapshot.delete(
+            api, guest, self.clone.snapshot, seconds=SECONDS, pace=self.node.pace, root=self.node.root, force=force
+        )

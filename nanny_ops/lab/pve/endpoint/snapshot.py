@@ -109,6 +109,9 @@ def _delete(api: Api, call: Call, worker: Worker) -> None:
         if not call.flag("force"):
             snapshot.check_lock(guest)
         _lock(api, guest, "snapshot-delete", worker)
+        guest.snapshots[name]["snapstate"] = "delete"
+    if not call.flag("force"):
+        snapshot.check_not_held(guest, name, api.cluster.storages)  # a failure leaves the lock and the snapshot's state
     try:
         worker.spend(1)
         api.cluster.power.drop(guest, name)
@@ -132,16 +135,17 @@ def _rollback(api: Api, call: Call, worker: Worker) -> None:
         raise Refusal(500, f"can't rollback a {WORD[guest.kind]} that is a template")
     with api.lock:
         snapshot.check_newest(guest, name, api.cluster.storages)
+        snapshot.check_complete(guest, name)
         snapshot.check_lock(guest)
         _lock(api, guest, "rollback", worker)
-    try:
-        if api.cluster.power.read(guest).running:
-            api.cluster.power.stop(guest)
-        worker.spend(1)
-        api.cluster.power.restore(guest, name)
-        snapshot.roll_back(guest, name)
-    finally:
-        _unlock(api, guest, worker)
+    # From here on, a failure leaves the guest stopped and locked.
+    if api.cluster.power.read(guest).running:
+        api.cluster.power.stop(guest)
+    worker.spend(1)
+    snapshot.roll_back_volumes(guest, name, api.cluster.storages, worker.log)
+    api.cluster.power.restore(guest, name)
+    snapshot.roll_back(guest, name)
+    _unlock(api, guest, worker)
     if call.flag("start"):
         _start_again(api, call, guest)
 

@@ -1,6 +1,6 @@
 """Snapshots of guests: which disks allow them, how they are taken, deleted and rolled back."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from nanny_ops.lab.pve.refusal import Refusal
@@ -90,6 +90,53 @@ def check_newest(guest: Guest, name: str, storages: Mapping[str, Storage]) -> No
         storage = storages.get(volume.storage)
         if storage is not None and (storage.kind in NEWEST_ONLY or storage.options.get("snapshot-as-volume-chain")):
             raise Refusal(500, f"can't rollback, '{name}' is not most recent snapshot on '{volume.volid}'")
+
+
+def check_complete(guest: Guest, name: str) -> None:
+    """Raise Refusal for a snapshot whose creation or removal has not ended."""
+    if state := existing(guest, name).get("snapstate"):
+        raise Refusal(500, f"unable to rollback to incomplete snapshot (snapstate = {state})")
+
+
+def check_not_held(guest: Guest, name: str, storages: Mapping[str, Storage]) -> None:
+    """Raise Refusal as ZFS does for the removal of a held snapshot."""
+    if name not in guest.behaviour.held_snapshots:
+        return
+    for volume in volumes_of(guest.snapshots[name]):
+        storage = storages.get(volume.storage)
+        if storage is not None and storage.kind == "zfspool":
+            held = f"{storage.options.get('pool', storage.name)}/{volume.volid.partition(':')[2]}@{name}"
+            advice = f"Run 'zfs holds -r {held}' to see holders."
+            raise Refusal(500, f"zfs error: cannot destroy snapshot {held}: it's being held. {advice}")
+
+
+def roll_back_volumes(guest: Guest, name: str, storages: Mapping[str, Storage], log: Callable[[str], None]) -> None:
+    """Do what the storages do for a rollback, disk by disk. Raises Refusal, and undoes nothing."""
+    for volume in volumes_of(guest.snapshots[name]):
+        storage = storages.get(volume.storage)
+        if storage is not None and guest.node in storage.offline:
+            raise Refusal(500, f"storage '{storage.name}' is not online")  # not recorded for a rollback
+        if storage is not None and storage.kind == "lvmthin":
+            _replace_thin_volume(guest, name, volume, storage, log)
+
+
+def _replace_thin_volume(guest: Guest, name: str, volume: Volume, storage: Storage, log: Callable[[str], None]) -> None:
+    """Remove a thin volume and create it anew from its snapshot; if LVM refuses that, it is lost."""
+    disk = volume.volid.partition(":")[2]
+    path = f"{storage.volume_group}/{disk}"
+    if volume.volid in storage.lost:
+        raise Refusal(500, f"lvremove '{path}' error:   Failed to find logical volume \"{path}\"")
+    if volume.volid in guest.behaviour.volumes_in_use:
+        raise Refusal(500, f"lvremove '{path}' error:   Logical volume {path} in use.")  # not recorded
+    log(f'  Logical volume "{disk}" successfully removed.')
+    if warning := storage.thin_warning(guest.node):
+        storage.lost.add(volume.volid)
+        log(warning)
+        pool = f"{storage.volume_group}/{storage.thin_pool}"
+        refusal = f"Cannot create new thin volume, free space in thin pool {pool} reached threshold."
+        raise Refusal(500, f"lvm rollback '{storage.volume_group}/snap_{disk}_{name}' error:   {refusal}")
+    log(f'  Logical volume "{disk}" created.')
+    log(f"  Logical volume {path} changed.")
 
 
 def take(guest: Guest, name: str, description: str, now: float) -> None:

@@ -77,6 +77,11 @@ def test_only_our_snapshot_of_that_guest_is_used(fleet: TestClient, preview: str
     assert fleet.post("/api/orders", json=ORDER | fields).status_code == 422
 
 
+def test_the_agent_is_told_to_start_the_guest(fleet: TestClient, preview: str) -> None:
+    order = fleet.post("/api/orders", json=ORDER | {"start": True}).json()
+    assert order["spec"]["start"] is True
+
+
 def test_an_older_agent_is_named(fleet: TestClient, preview: str) -> None:
     change(fleet, lambda tx: agent_store.change(tx, "a1", features=["patch", "prune"]))
     assert "Update the agent, or roll the guest back in Proxmox VE" in refusal(fleet, preview)

@@ -18,7 +18,7 @@ ROWS = [
 def api(*names: str, possible: int = 1) -> Recorded:
     made = Recorded().say(f"{SNAP.path}/feature", {"hasFeature": possible})
     made.say(f"{SNAP.path}/status/current", {"status": "running", "uptime": 5}).say("nodes/pve1/tasks", [])
-    made.say(f"{SNAP.path}/snapshot", ROWS)
+    made.say(f"{SNAP.path}/snapshot", ROWS).say("storage", [])
     for name in names:
         made.give(name)
     return made

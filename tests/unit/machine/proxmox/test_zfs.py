@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.proxmox import snapshot, zfs
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.release import guest_checks
+from nanny_ops.protocol.order import REASON_CAP
 from tests.fakes.zfs import Zfs
 from tests.unit.machine.proxmox.recorded import Recorded
 
@@ -50,10 +51,18 @@ def test_the_refusal_names_what_is_in_the_way_on_each_disk(pool: Zfs) -> None:
         snapshot.check_newest(node("mine"), VM, "nanny-1")
     assert caught.value.details["newer"] == ["mine", SANOID, "hourly.1", "hourly.0"]
     assert caught.value.message.endswith(
-        f"Remove each ('qm delsnapshot 101 mine', 'zfs destroy {FIRST}@{SANOID}%hourly.0', "
+        f"Remove each ('qm delsnapshot 101 mine', 'zfs destroy {FIRST}@{SANOID},hourly.1,hourly.0', "
         f"'zfs destroy {SECOND}@{SANOID}'), then 'qm rollback 101 nanny-1'."
     )
     assert pool.commands == {"list"}
+
+
+def test_each_listed_snapshot_gets_its_command_and_no_command_is_cut(pool: Zfs) -> None:
+    pool.snapshot(FIRST, *(f"{SANOID}.{number}" for number in range(500)), at=time.time())
+    with pytest.raises(SnapshotInTheWay) as caught:
+        snapshot.check_newest(node("one", "two"), VM, "nanny-1")
+    assert "'qm delsnapshot 101 two', 'qm delsnapshot 101 one'" in caught.value.message
+    assert len(caught.value.message) < REASON_CAP
 
 
 def test_a_failing_zfs_is_no_empty_list_and_prevents_no_rollback(pool: Zfs) -> None:
