@@ -5,7 +5,6 @@ The node keeps the time, and learns of a decision from the answer to its next re
 
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta
-from typing import Any
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
@@ -45,7 +44,7 @@ def record(tx: Tx, order: StoredOrder, reported: RepairWait | None, now: datetim
     if reported is None:
         if order.request_as(UpgradeSpec).repair_wait is None:
             return order
-        return _store(tx, order, repair_wait=None)
+        return _store(tx, order, replace(order.request_as(PatchSpec), repair_wait=None))
     spec = order.request_as(PatchSpec)
     upgrade, decision = spec.release_upgrade, spec.repair_decision
     is_known = spec.repair_wait is not None and spec.repair_wait.number == reported.number
@@ -55,7 +54,7 @@ def record(tx: Tx, order: StoredOrder, reported: RepairWait | None, now: datetim
     latest = now + timedelta(seconds=upgrade.wait_for_repair_seconds)
     until = stamp(min(parse_stamp(reported.until), latest))
     wait = replace(reported, until=until, failure=[plain(line) for line in reported.failure])
-    order = _store(tx, order, repair_wait=asdict(wait), repair_waits=max(wait.number, spec.repair_waits))
+    order = _store(tx, order, replace(spec, repair_wait=wait, repair_waits=max(wait.number, spec.repair_waits)))
     over = latest + timedelta(seconds=spec.timeout_seconds) + leases.REPORT_GRACE
     order = lifecycle.change(tx, order, expires_at=over, held_until=over)
     leases.make_room(tx, order, now)
@@ -83,8 +82,8 @@ def decide(tx: Tx, person: Person, order_id: str, action: Action, now: datetime)
         )
     audit.note(tx, f"patch.{action}", order.id, now, order.team_id, agent=order.agent_id, target=order.target)
     decision = RepairDecision(number=wait.number, action=action)
-    return _store(tx, order, repair_wait=None, repair_decision=asdict(decision))
+    return _store(tx, order, replace(order.request_as(PatchSpec), repair_wait=None, repair_decision=decision))
 
 
-def _store(tx: Tx, order: StoredOrder, **fields: Any) -> StoredOrder:
-    return lifecycle.change(tx, order, request=order.request | fields)
+def _store(tx: Tx, order: StoredOrder, spec: PatchSpec) -> StoredOrder:
+    return lifecycle.change(tx, order, request=order.with_request(spec).request)
