@@ -18,6 +18,7 @@ from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import (
@@ -63,7 +64,7 @@ class Guest:
     has_dead_repository: bool = False
     #: Versions whose script fails, and whether it is the one after the unpacking; then it is half installed.
     stops_at: dict[tuple[str, int], bool] = field(default_factory=dict)
-    interrupted: Interrupted | None = None
+    half_configured: str = ""
     #: Its snapshots and backups by name, and the versions of each patch that was rolled back.
     kept: set[str] = field(default_factory=set)
     rollbacks: list[dict[str, int]] = field(default_factory=list)
@@ -172,8 +173,11 @@ class PackagedFleet(ScheduledFleet):
         found = PatchReport(system=System(id="debian", version="13"), left=left, reboot_required=False)
         if spec.dry_run_probes:
             found = replace(found, probes=[ProbeResult(name=SERVICE, stage="before", healthy=guest.is_healthy)])
-        if guest.interrupted:
-            outcome, changes, found = "quarantined", [], replace(found, interrupted=guest.interrupted)
+        if guest.half_configured in new and spec.mode == "apply":
+            guest.half_configured = ""
+        found = replace(found, interrupted=_interrupted(guest))
+        if guest.half_configured not in ("", *spec.excluded, *due):
+            outcome, changes = "quarantined", [] if spec.mode == "apply" else changes
         elif spec.mode == "apply" and new:
             outcome, found = self._install(job, guest, new, outcome, found)
         if stops:
@@ -243,13 +247,20 @@ def _try(job: Job, guest: Guest, new: dict[str, int]) -> ResultMetadata:
     return replace(done, report=PatchReport(rehearsal=clone, suspects=_suspects(guest, new, bad[0][0])))
 
 
+def _interrupted(guest: Guest) -> Interrupted | None:
+    return Interrupted(what=f"{guest.half_configured} (half-configured)") if guest.half_configured else None
+
+
 def _stopped(guest: Guest, name: str, version: int, found: PatchReport) -> PatchReport:
     """Return the report of a patch in which the script of a package has failed."""
     if guest.stops_at[name, version]:
-        guest.interrupted = Interrupted(what=f"{name} (half-configured)")
+        guest.half_configured = name
+    left = RemainingPackage(name=name, old_version=str(version - 1), version=str(version), why="failed")
     return replace(
         found,
-        interrupted=guest.interrupted,
+        end=StepEnd.INSTALLATION_STOPPED_LATE if guest.half_configured else StepEnd.INSTALLATION_REPAIRED,
+        left=[*found.left, left],
+        interrupted=_interrupted(guest),
         evidence=[SavedEvidence(subject=name, kind=INSTALLATION, text="no such table", line="no such table")],
         suspects=[Suspect(name=name, version=str(version), why=INSTALLATION)],
     )

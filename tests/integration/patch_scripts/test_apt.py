@@ -528,10 +528,11 @@ def test_security_flag_is_unknown_without_repository_metadata(debian):
 @pytest.mark.rows("F4")
 def test_interrupted_dpkg_is_quarantined_unless_repair_is_given(apt):
     half = STATUS.replace("openssl\t3.0-1\tinstall ok installed", "openssl\t3.0-1\tinstall ok half-configured")
-    apt.set("status", half)
+    apt.set("status", half.replace("3.0-1", "3.0-2"))  # a newer version would repair it
+    apt.set("upgrade", UPGRADE.replace("Inst openssl [3.0-1] (3.0-2", "Conf openssl (3.0-2"))
     apt.set("repaired", STATUS)
     dry = apt.run("--dry-run")
-    assert (dry.exit_code, read(dry.stdout).ended, len(names(dry))) == (6, "quarantined", 4)
+    assert (dry.exit_code, read(dry.stdout).ended, len(names(dry))) == (6, "quarantined", 3)
     done = apt.run()
     assert (done.exit_code, listed(done), read(done.stdout).ended) == (6, [], "quarantined")
     assert read(done.stdout).interrupted == Interrupted(what="openssl (half-configured)", repaired=False)

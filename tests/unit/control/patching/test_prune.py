@@ -204,6 +204,13 @@ def test_our_backup_expires_like_a_snapshot_once_its_agent_can_remove_it(databas
     assert [row.state for row in site.rows(vmid=100)] == ["removed"]
 
 
+def test_the_snapshot_that_a_guest_took_along_before_its_patch_began_is_removed_at_once(site: Site) -> None:
+    site.patch(100, outcome="target_lost", told=replace(site.report(name="nanny-needless"), end="moved"))
+    site.wait(minutes=1)
+    [placed] = site.write(lambda tx: prune.sweep(tx, site.now))
+    assert [one["name"] for one in placed.request["snapshots"]] == ["nanny-needless"]
+
+
 def test_a_backup_that_a_later_patch_removed_is_marked_as_removed(database: Database, now: datetime) -> None:
     site, volume = Site(database, now), "local:backup/vzdump-lxc-100-2026_01_01-02_00_00.tar.zst"
     failed = site.patch(100, outcome="unhealthy", told=site.report(kind="backup", name=volume, storage="local"))

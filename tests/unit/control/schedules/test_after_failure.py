@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view
@@ -106,6 +107,26 @@ def test_a_version_at_which_dpkg_stopped_is_named_and_reaches_no_other_guest(
     assert ("'--repair' then finishes" in text) == is_unpacked
     assert "stopped at" not in fleet.night()
     assert fleet.pending() == {name: ["libssl"] for name in fleet.guests if name != "shop" or not is_unpacked}
+
+
+def test_a_guest_with_a_half_configured_package_gets_its_other_updates_and_then_the_newer_version(
+    database: Database, now: datetime
+) -> None:
+    fleet = PackagedFleet(database, now, {"only": ["grub", "libssl"]})
+    guest = fleet.guests["only"]
+    fleet.publish("grub", "libssl")
+    guest.stops_at["grub", 2] = True
+    fleet.schedule()
+    fleet.night()
+    known = database.read_now(lambda tx: package_store.pending_named(tx, TEAM, {"grub", "libssl"}))
+    assert [row.name for rows in known.values() for row in rows] == ["grub"]
+    for version in (3, 4):
+        fleet.publish("libssl")
+        fleet.night()
+        assert guest.has["libssl"] == version
+    fleet.publish("grub")
+    fleet.night()
+    assert not guest.half_configured
 
 
 def test_a_version_that_runs_well_elsewhere_is_held_back_only_where_it_broke(fleet: PackagedFleet) -> None:
