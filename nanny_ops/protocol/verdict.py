@@ -49,6 +49,8 @@ class Code(NamedTuple):
     words: str
     sentence: str
     remedy: str = ""
+    #: What its remedy sends the admin to, where that may be of no use: a guest may lack a snapshot.
+    advises: Literal["", "rollback", "order"] = ""
 
 
 _ROLL_BACK = "`nanny-ops snapshot rollback GUEST`"
@@ -97,30 +99,35 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "lost a service",
         "It has lost a service since its patch.",
         f"Unless that is intended, repair it, or go back with {_ROLL_BACK}.",
+        "rollback",
     ),
     "check_worse": Code(
         "degraded",
         "with a worse check",
         "One of its own checks is worse than before its patch.",
         f"Repair what the check names, or go back with {_ROLL_BACK}.",
+        "rollback",
     ),
     "would_not_start": Code(
         "degraded",
         "would lose a service at the next start",
         "It works now, but would lose a service at its next start.",
         f"Repair it before its next reboot, or go back with {_ROLL_BACK}.",
+        "rollback",
     ),
     "failed_later": Code(
         "degraded",
         "failed later",
         "It was healthy after its patch, and has lost a service since.",
         f"Repair it, or go back with {_ROLL_BACK}, which first says what would be lost.",
+        "rollback",
     ),
     "down_after_patch": Code(
         "degraded",
         "failed after the patch",
         "It did not pass the check after its patch.",
         f"Start or repair it, or go back with {_ROLL_BACK}.",
+        "rollback",
     ),
     "wrong_kernel": Code(
         "degraded",
@@ -133,7 +140,9 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "of unknown health",
         "Whether it is as healthy as before its patch is not known.",
         f"Check its services. Its snapshot is kept for {_ROLL_BACK}.",
+        "rollback",
     ),
+    "moved": Code("failed", "moved", "It was not on the node that got its order, and is unchanged.", "Order again."),
     "interrupted": Code(
         "unknown",
         "interrupted",
@@ -166,18 +175,21 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "with security updates left",
         "Security updates were left.",
         f"{_SHOW} says why each was left.",
+        "order",
     ),
     "updates_withheld": Code(
         "warning",
         "with all updates withheld",
         "It has updates, and none was installed.",
         f"{_SHOW} says why each was left.",
+        "order",
     ),
     "images_left": Code(
         "warning",
         "with images left",
         "Images were not updated.",
         f"{_SHOW} says why each was left.",
+        "order",
     ),
     "not_verified": Code(
         "warning",
@@ -205,6 +217,12 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     ),
     "rolled_back_first": Code("warning", "rolled back first", "Its first patch of this run was rolled back."),
     "clone_broke_first": Code("warning", "first stopped by a rehearsal", "Its first patch of this run broke a clone."),
+    "lock_left": Code(
+        "warning",
+        "left locked",
+        "The failed removal of a snapshot has left the guest locked, so it can neither start nor be backed up.",
+        "Run the command that the reason names.",
+    ),
     "clone_left": Code(
         "warning",
         "with a clone left",
@@ -216,6 +234,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "with work left after the upgrade",
         "Its release upgrade has left something to do.",
         f"{_SHOW} says how.",
+        "order",
     ),
     "left_out": Code("warning", "left out", "It could not be patched.", "Fix what the reason names, or exclude it."),
     "queued": Code("pending", "not started", "Its next step has not started."),
@@ -239,6 +258,7 @@ CERTAINTY = {
     "unit": "likely: it owns the failing service",
     "logged": "likely: the log names one of its files near the error",
     "configuration": "likely: it changed a file that the service reads",
+    "boot": "likely: it takes part in the start",
     "script": "possible: its installation restarts the service",
     "runtime": "possible: it belongs to the language of the service",
     "library": "possible: the service loads or needs it",
@@ -366,12 +386,18 @@ class TargetVerdict:
         ``snapshot`` is that of its patch: empty if there is none, and None if unknown. Without it the advice names the
         guest, which means its newest snapshot. With ``is_shown`` the reader looks at the order, and is not sent there.
         """
-        own = UPGRADE_REMEDIES if is_upgrade else {}
-        remedies = [own.get(reason.code, reason.entry.remedy) for reason in self.reasons if reason.entry.remedy]
-        if is_shown:
-            remedies = [text for text in remedies if not text.startswith(_SHOW)]
-        if target.startswith("host") or self.reason("no_protection") or snapshot == "":
-            remedies = ["Check and repair it." if _ROLL_BACK in text else text for text in remedies]
+        lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
+        remedies = []
+        for reason in self.reasons:
+            remedy = reason.entry.remedy
+            advises = reason.entry.advises
+            if is_upgrade and remedy and reason.code in UPGRADE_REMEDIES:
+                remedy = UPGRADE_REMEDIES[reason.code]
+                advises = "rollback" if reason.code == Outcome.UNHEALTHY else ""
+            if advises == "rollback" and lacks_snapshot:
+                remedies.append("Check and repair it.")
+            elif remedy and not (advises == "order" and is_shown):
+                remedies.append(remedy)
         vmid, text = target.partition(":")[2], " ".join(dict.fromkeys(remedies))
         text = text.replace("snapshot rollback GUEST", f"snapshot rollback {snapshot or vmid}")
         return text.replace("GUEST", vmid).replace("ORDER", order_id or "ORDER").replace("`", "'")

@@ -67,6 +67,10 @@ class Machine:
     reported: dict[str, Any] = field(default_factory=dict)
     probed: dict[str, Any] = field(default_factory=dict)
     rollback_outcome: str = "ok"
+    #: The end that its node names for a reboot; an agent before 0.5.0 names none.
+    reboot_end: str = ""
+    #: By the kind of a job: the outcome and the end of its next ones, which are prevented and change nothing.
+    prevented: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
     probed_after_rollback: dict[str, Any] = field(default_factory=dict)
     #: Seconds after which a patch reports that it only watches; it does not if this is None.
     watches_after: int | None = None
@@ -220,12 +224,14 @@ class SimulatedFleet:
         agent = HostAgent(placed.agent_id, TEAM, placed.agent_id)
         if agent.id in self.silent:
             self.later(120, lambda tx: self.finish(tx, job))
+        elif machine.prevented.get(job.kind):
+            self._prevent(tx, agent, job, *machine.prevented[job.kind].pop(0))
         elif job.kind == "reboot":
             order_service.end(
                 tx,
                 agent,
                 placed.id,
-                RebootResult(outcome=machine.reboot_outcome, before="a", after="b", claim="c"),
+                RebootResult(outcome=machine.reboot_outcome, before="a", after="b", end=machine.reboot_end, claim="c"),
                 self.now,
             )
             heard = update(proxmox_tables.reporters).where(proxmox_tables.reporters.c.agent_id == agent.id)
@@ -235,6 +241,17 @@ class SimulatedFleet:
             machine.probed = machine.probed_after_rollback
         else:
             result.ingest(tx, agent, placed.id, _patch_result(job), placed.id, self.now)
+
+    def _prevent(self, tx: Tx, agent: HostAgent, job: Job, outcome: str, end: str) -> None:
+        key = job.order.id
+        if job.kind == "reboot":
+            order_service.end(tx, agent, key, RebootResult(outcome=outcome, end=end, claim="c"), self.now)
+        elif job.kind == "rollback":
+            order_service.end(tx, agent, key, OrderResult(outcome=outcome, claim="c"), self.now)
+        else:
+            report = PatchReport(end=end, steps=[Step(name="preflight", outcome="failed")])
+            ended = ResultMetadata(operation_id=key, success=False, outcome=outcome, claim="c", report=report)
+            result.ingest(tx, agent, key, ended, key, self.now)
 
     def _moment(self, tx: Tx) -> datetime:
         while self._timers and self._timers[0][0] <= self.now:

@@ -14,9 +14,8 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import FIRST
+from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
@@ -95,18 +94,18 @@ def _of_patch(patch: StoredOrder) -> Failure | None:
     """Return the failure of a patch. Checks, and the tries of a search on clones, are dry runs and have none."""
     verdict = patch_verdict.of(patch)
     is_undone = verdict.level != "degraded" and verdict.reason(*_UNDONE) is not None
-    has_failed = patch.request.get("mode") == "apply" and (is_undone or verdict.breakage is not None)
+    has_failed = patch.spec.mode == "apply" and (is_undone or verdict.breakage is not None)
     return Failure(patch, patch, patch.id, is_undone) if has_failed else None
 
 
 def _of_rollback(tx: Tx, rollback: StoredOrder) -> Failure | None:
     """Return the failure for which a rollout has rolled a guest back after its reboot."""
     target = rollout_store.target_of_order(tx, rollback.parent_id or "", rollback.target, rollback.id)
-    orders = target.orders if target else {}
-    # A search for the suspect keeps the orders of the first attempt under other keys.
-    prefix = FIRST if orders.get(FIRST + verification.ROLLBACK) == rollback.id else ""
-    patch, check_id = order_store.find(tx, orders.get(f"{prefix}patch", "")), orders.get(prefix + verification.FAILED)
-    return Failure(patch, rollback, check_id, is_undone=True) if patch and check_id else None
+    orders = target.orders if target else NO_ORDERS
+    if orders.first is not None and orders.first.rollback == rollback.id:  # a search on clones has followed it
+        orders = orders.first
+    patch = order_store.find(tx, orders.patch)
+    return Failure(patch, rollback, orders.failed_check, is_undone=True) if patch and orders.failed_check else None
 
 
 def _facts(failure: Failure, report: PatchReport, check: PatchReport) -> dict[str, Any]:

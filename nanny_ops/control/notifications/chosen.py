@@ -35,12 +35,12 @@ def without_holds(tx: Tx, team_id: str, record: Record, settings: Settings, now:
 def _cleared(tx: Tx, rollout_id: str, holds: ChosenHolds) -> int:
     """Return the number of a rollout's targets whose only warning is about held updates."""
     targets = rollout_store.target_page(tx, rollout_id, MAX_TARGETS, 0)[0]
-    warned = [one for one in targets if rollout_verdict.of(one).level == "warning" and "patch" in one.orders]
-    patches = order_store.get_many(tx, [target.orders["patch"] for target in warned])
+    warned = [one for one in targets if rollout_verdict.of(one).level == "warning" and one.orders.patch]
+    patches = order_store.get_many(tx, [target.orders.patch for target in warned])
     return sum(
         holds.on(patch.agent_id, patch.target).without(rollout_verdict.of(target)).level == "success"
         for target in warned
-        if (patch := patches.get(target.orders["patch"]))
+        if (patch := patches.get(target.orders.patch))
     )
 
 

@@ -11,6 +11,10 @@ from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.verdict import TONES, worst
@@ -34,6 +38,8 @@ REBOOT_EVENTS = {
     **dict.fromkeys(("node.offline", "quorum.lost"), timedelta(seconds=30)),
     **dict.fromkeys(("node.online", "quorum.regained"), timedelta(minutes=6)),
 }
+#: The ends of the orders that a rollout places.
+STEP_EVENTS = frozenset({"patch.ended", "reboot.ended", "rollback.ended"})
 #: Steps of a node maintenance in which its node may be down.
 AWAY = frozenset({"reboot", "settle"})
 
@@ -84,8 +90,13 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
 
 
 def with_plan(tx: Tx, event: Event) -> Record:
-    """Return the record of an event, with the detail ``planned`` if a reboot or a node maintenance explains it."""
+    """Return the record of an event, with the detail ``planned`` if it is no news.
+
+    That is so if a reboot or a node maintenance explains it, and for the end of a step that its rollout takes up again.
+    """
     record: Record = event.payload["record"]
+    if record["kind"] in STEP_EVENTS and _is_taken_up(tx, record["detail"].get("operation_id", "")):
+        return {**record, "detail": {**record["detail"], "planned": True}}
     if record["kind"] not in REBOOT_EVENTS or not record["cluster"]:
         return record
     node, since = record["node"], event.at - REBOOT_EVENTS[record["kind"]]
@@ -96,6 +107,18 @@ def with_plan(tx: Tx, event: Event) -> Record:
         for item in progress.nodes
     )
     return {**record, "detail": {**record["detail"], "planned": True}} if planned else record
+
+
+def _is_taken_up(tx: Tx, order_id: str) -> bool:
+    """Return whether an order has ended so that its rollout repeats or checks it, and then tells the result."""
+    order = order_store.find(tx, order_id)
+    parent = order_store.find(tx, order.parent_id) if order and order.parent_id else None
+    if order is None or parent is None or parent.kind != "rollout":
+        return False
+    end = patch_verdict.end_of(tx, order)
+    if end in {StepEnd.OUT_OF_SIGHT, StepEnd.BROKEN_AND_MOVED}:
+        return True
+    return step_end.follows(end) in {Next.FOLLOW, Next.RETRY, Next.AWAIT_LOCK}
 
 
 def _is_known_cause(tx: Tx, target: Target, record: Record) -> bool:

@@ -11,6 +11,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.logic.judge import Facts, OrderFacts, judge
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: The keys among a target's orders that a verdict depends on.
@@ -20,6 +21,11 @@ STEPS = ("patch", "reboot", "probe", "rollback", "recheck")
 def of(order: StoredOrder) -> TargetVerdict:
     """Return the verdict of a patch order; one is stored when it ends."""
     return read(order.verdict) if order.verdict else judge(Facts(patch=OrderFacts.of(order)))
+
+
+def end_of(tx: Tx, order: StoredOrder) -> StepEnd:
+    """Return how a patch, a reboot or a rollback has ended."""
+    return OrderFacts.of(order, patch_store.report_of(tx, order.id) if order.kind == "patch" else None).end
 
 
 def read(stored: Mapping[str, Any]) -> TargetVerdict:

@@ -5,8 +5,9 @@ from datetime import datetime
 from typing import get_args
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import own_machine, patch_status, selection
+from nanny_ops.control.fleet import guest_status, own_machine, patch_status, selection
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.selection import Candidate
@@ -53,7 +54,9 @@ def check_all(tx: Tx, person: Person, now: datetime) -> FleetCheck:
             elif candidate.agent is None:
                 result.skipped.append(f"{found.name}: No agent runs on its node.")
             elif candidate.guest is not None and candidate.guest.status != "running":
-                result.skipped.append(f"{found.name}: It is not running.")
+                query_service.record_not_running(candidate.guest.team_id, candidate.guest.scope)
+                why_not = guest_status.not_running(candidate.guest.status, candidate.node)
+                result.skipped.append(f"{found.name}: {why_not}")
             elif found.open_check:
                 result.orders.append(order_kind.to_order(order_service.get(tx, person, found.open_check)))
             else:

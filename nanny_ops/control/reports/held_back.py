@@ -105,7 +105,7 @@ def _of_target(target: Target, own: FailureHistory, held: list[PlannedPackage]) 
         advice = f"It gets no updates until you find the cause and {patch}."
         yield ReportItem(name=target.name, status="left out", tone="bad", lines=lines, advice=advice)
     elif own.damage:
-        if own.damage.is_visible and own.order_id in target.orders.values() and rollout_verdict.of(target).breakage:
+        if own.damage.is_visible and own.order_id in target.orders.ids() and rollout_verdict.of(target).breakage:
             return  # the item of its failure in this report says the same
         lines = [f"Since its patch of {own.broken_at:%Y-%m-%d}: {own.damage.text}"]
         advice = f"It gets no updates until you repair it, which each run checks, or {patch}."

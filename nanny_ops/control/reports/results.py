@@ -17,7 +17,6 @@ from nanny_ops.control.reports.store import Change, Child
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import RECHECK
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -56,6 +55,8 @@ _BY_OUTCOME: dict[str | None, Result] = {
     Outcome.PARTIAL: Result.PARTLY_DONE,
     Outcome.CANCELLED: Result.CANCELLED,
 }
+#: The result by the state of a target whose orders were all prevented.
+_WITHOUT_PATCH = {"pending": Result.NOT_STARTED, "missed": Result.LEFT_OUT, "skipped": Result.SKIPPED}
 #: Reasons for which a selection leaves a target out as intended.
 _INTENDED = frozenset({"excluded", "stopped", "template", "gone"})
 
@@ -133,7 +134,7 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
         is_host = target_key.parse(row.target).is_host
         facts = _Facts(row.name, "host" if is_host else row.target, row.node, row.state, row.step, row.outcome or "")
         verdict = rollout_verdict.of(row)
-        rechecked = RECHECK in row.orders and row.waiting_since is None and not verdict.reason("not_rechecked")
+        rechecked = bool(row.orders.recheck) and row.waiting_since is None and not verdict.reason("not_rechecked")
         facts = replace(facts, reason=row.reason, verdict=verdict, rechecked=rechecked)
         yield row.target if is_host else f"{row.scope}/{row.target}", facts
 
@@ -206,14 +207,23 @@ def _to_target(
     )
 
 
+def _of_bad_patch(facts: _Facts, patch: Child) -> Result:
+    """Return the result of a target whose last patch has not ended well; it may only have been prevented."""
+    if facts.state in _WITHOUT_PATCH and facts.outcome != Outcome.PARTIAL:
+        is_unchanged = facts.step == "patch" and facts.verdict is not None and facts.verdict.changed is False
+        if patch.outcome in {Outcome.BLOCKED, Outcome.EXPIRED}:
+            return Result.NOT_STARTED if facts.state == "pending" else Result.LEFT_OUT
+        if is_unchanged and patch.outcome not in {Outcome.CANCELLED, Outcome.REFUSED}:
+            return _WITHOUT_PATCH[facts.state]
+    return _BY_OUTCOME.get(patch.outcome, Result.FAILED)
+
+
 def _result(facts: _Facts, *, changed: bool) -> Result:
     patch, state = facts.patch, facts.state
     if patch is not None and patch.status in OPEN:
         return Result.STILL_RUNNING if patch.status == Status.RUNNING else Result.NOT_STARTED
     if patch is not None and patch.outcome not in GOOD:
-        if patch.outcome in {Outcome.BLOCKED, Outcome.EXPIRED} and state in {"pending", "missed", "skipped"}:
-            return Result.NOT_STARTED if state == "pending" else Result.LEFT_OUT
-        return _BY_OUTCOME.get(patch.outcome, Result.FAILED)
+        return _of_bad_patch(facts, patch)
     if patch is None and facts.step == "patch":
         failed = _BY_OUTCOME.get(facts.outcome, Result.FAILED if state == "failed" else Result.LEFT_OUT)
         return failed if state in {"failed", "missed"} else Result.SKIPPED if state == "skipped" else Result.NOT_STARTED

@@ -23,7 +23,7 @@ PARENTS = ("rollout", "maintenance")
 #: Events after which work may be over.
 _OF_RUN = frozenset(f"schedule.{name}" for name in ("opened", "closed", "blocked", "failed", "missed"))
 _OF_PARENT = frozenset(f"{kind}.{name}" for kind in PARENTS for name in ("ended", "halted", "waiting", "paused"))
-_OF_CHILD = frozenset({"patch.ended", "reboot.ended", "drain.ended"})
+_OF_CHILD = frozenset({"patch.ended", "reboot.ended", "rollback.ended", "drain.ended"})
 
 
 @dataclass(frozen=True)

@@ -9,10 +9,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import order_service, parent
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import retry, transition
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction
 from nanny_ops.protocol.text.clock import EPOCH, stamp
@@ -115,11 +117,9 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
         run.emit("ring_skipped", reason=f"Ring {ring.name} was skipped by {person.email}.")
     elif action == "retry":
         rollout_target.apply_late_results(run)
-        for target in rollout_store.in_state(run.tx, progress, "failed") + rollout_store.in_state(
-            run.tx, progress, "missed"
-        ):
-            outcome = None if target.step == "patch" else "ok"
-            rollout_target.update(run, target, state="pending", outcome=outcome, reason="", waiting_since=None)
+        for state in ("failed", "missed"):
+            for target in rollout_store.in_state(run.tx, progress, state):
+                _try_anew(run, target)
         ring.accepted_failed = 0
         ring.accepted_missed = 0
         ring.baked = False
@@ -133,6 +133,16 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
     if action == "resume" or progress.state == "halted":
         progress.window_end = None  # as in a new window, an approved plan is compared again
         run.enter("running", f"Resumed by {person.email}.", "resumed")
+
+
+def _try_anew(run: Run, target: Target) -> None:
+    """Have the step of a target ordered again, with all its attempts and without their pauses."""
+    orders = target.orders
+    # After a search on clones, the last patch tells that the search is over.
+    if orders.first is None and retry.last_attempt(run, target, target.order_id):
+        orders = orders.with_step(target.step, "")
+    outcome = None if target.step == "patch" else "ok"
+    transition.go_to(run, target, replace(target, outcome=outcome, orders=orders), target.step)
 
 
 def _retry_completed(run: Run, person: Person) -> Rollout:

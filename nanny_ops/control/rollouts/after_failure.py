@@ -1,7 +1,6 @@
 """The patches of a rollout after a failure: what it restarts, and with ``continue`` what it leaves out or holds."""
 
-from dataclasses import asdict, replace
-from typing import Any
+from dataclasses import replace
 
 from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.fleet.selection import Candidate
@@ -23,8 +22,11 @@ from nanny_ops.protocol.agents.feature import RESTART_ALSO
 from nanny_ops.protocol.patch_order import Hold, VersionLimit
 from nanny_ops.protocol.text.clock import EPOCH
 
-#: What makes a patch a check of all packages.
-AS_CHECK: dict[str, Any] = {"mode": "dry-run", "protect": "none", "only": [], "security_only": False}
+
+def as_check(child: StoredOrder) -> StoredOrder:
+    """Return the draft of a patch as a dry run of all packages."""
+    spec = replace(child.request_as(PatchSpec), mode="dry-run", protect="none", only=[], security_only=False)
+    return child.with_request(spec)
 
 
 def check_before(
@@ -41,7 +43,8 @@ def check_before(
     if own.damage:
         probes = repair_check.probes(run.tx, own.damage, run.request.policy, machine)
         if probes is not None and check is None:
-            return replace(child, request=child.request | AS_CHECK | {"probes": probes, "dry_run_probes": bool(probes)})
+            spec = replace(child.request_as(PatchSpec), probes=probes, dry_run_probes=bool(probes))
+            return as_check(child.with_request(spec))
         if probes is None or check is None or not repair_check.is_shown(run.tx, own.damage, check):
             raise Conflict(repair_check.left_out(own))
         failure_history.repaired(run.tx, target.place)
@@ -53,7 +56,7 @@ def check_before(
     status = patch_status_store.find(run.tx, *target.place)
     is_stale = ((status and status.looked_at) or EPOCH) < held_back.since
     if check is None and (is_stale or own.search.held or _holds(run, target, child)):
-        return replace(child, request=child.request | AS_CHECK)
+        return as_check(child)
     return None
 
 
@@ -61,13 +64,14 @@ def with_holds(run: Run, target: Target, machine: Candidate, child: StoredOrder)
     """Return a patch that leaves the suspect versions. Raises ValidationFailed if its agent cannot be told so."""
     if not (holds := _holds(run, target, child)):
         return child
-    only, others = child.request_as(PatchSpec).only, _selected(run, child, [hold.name for hold in holds])
-    request = child.request | {"held_back": [asdict(hold) for hold in holds], "only": others if only else []}
-    if not others and (only or backup_check.applies(run, target, child)):  # an empty list would mean all
-        request = image.without_packages(request)
+    spec = child.request_as(PatchSpec)
+    others = _selected(run, child, [hold.name for hold in holds])
+    child = child.with_request(replace(spec, held_back=holds, only=others if spec.only else []))
+    if not others and (spec.only or backup_check.applies(run, target, child)):  # an empty list would mean all
+        child = replace(child, request=image.without_packages(child.request))
     if machine.agent is not None and not supports(machine.agent, ARGUMENT_LIST):
-        options.require_one_argument(request)
-    return replace(child, request=request)
+        options.require_one_argument(child.request)
+    return child
 
 
 def with_restarts(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
@@ -86,7 +90,7 @@ def with_restarts(run: Run, target: Target, machine: Candidate, child: StoredOrd
     script = scripts.named(run.tx, child.script_id or "", [child.team_id])
     if script_support.obstacle(machine.agent, script, RESTART_ALSO):
         return child
-    return replace(child, request=child.request | {"restart_also": own.units})
+    return child.with_request(replace(spec, restart_also=own.units))
 
 
 def without_suspects(run: Run, target: Target, limit: VersionLimit) -> VersionLimit:

@@ -1,12 +1,13 @@
 """The search for the suspect of a failed patch on clones, and the patch with the other updates, in the same run.
 
-The target goes back to its step ``patch``. Its orders are then the tries, one at a time, and last the second patch;
-those of its failure wait under keys that begin with ``FIRST``. If the search ends early, they are put back.
+A target that was rolled back goes back to its step ``patch``, and its orders so far move to ``orders.first``. Each
+further order is a try: a clone gets a part of the updates, and shows whether that part breaks it. When the suspect is
+known, a second patch gives the guest all other updates. If the search ends early, the first orders are put back, and
+the target has failed as it had before.
 """
 
-from dataclasses import asdict, replace
+from dataclasses import replace
 from datetime import timedelta
-from typing import Any
 
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.capability import supports
@@ -28,61 +29,48 @@ from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import availability_store, rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import FIRST, FIRST_PATCH, SECOND_PATCH, Target
-from nanny_ops.control.rollouts.verification import PROOF
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import CLONE_ONLY
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import VersionLimit
-from nanny_ops.protocol.rollout import TargetStep
 
 #: The time that a try is given at least; the guest's earlier patches say little about two boots of a clone.
 TRY = timedelta(seconds=estimate.DEFAULT_PATCH["apply"])
 #: The action of a package that comes only because another needs it; it is held back with that one.
 _NEW = "install"
-#: What a try leaves out of its rollout's terms.
-_AS_TRY: dict[str, Any] = {
-    "mode": "dry-run",
-    "clone_only": True,
-    "rehearse": True,
-    "protect": "none",
-    "hooks": [],
-    "repair": False,
-    "update_images": False,
-    "accept_outside_data": [],
-    "images": None,
-}
 
 
-def begin(run: Run, target: Target) -> dict[str, Any] | None:
-    """Return the state in which a target that has just failed is searched; None if it stays failed."""
-    if not run.request.continues or FIRST_PATCH in target.orders or not target_key.parse(target.target).is_container:
+def begin(run: Run, target: Target) -> Target | None:
+    """Begin the search for a target that has just failed, and return its copy with new orders; None if it has none."""
+    own = _history(run, target) if _is_searchable(run, target) else None
+    patch = order_store.find(run.tx, target.orders.patch)
+    if own is None or patch is None or own.order_id != patch.id:
         return None
-    verdict, own = rollout_verdict.of(target), _history(run, target)
-    if verdict.level != "failed" or not verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED):
-        return None
-    patch = order_store.find(run.tx, target.orders["patch"])
-    if patch is None or own.order_id != patch.id or own.search.tries or own.search.has_given_up or own.is_hopeless:
+    if own.search.tries or own.search.has_given_up or own.is_hopeless:
         return None
     changes = [one for one in failure_history.tried(run.tx, patch) if one.action not in {*GONE, _NEW}]
+    # A single update is its own suspect, and a clone has no network to pull an image.
     if len(changes) < 2 or any(is_image(one.name) for one in changes):
         return None
-    if not (_can_try(run, agent_store.find(run.tx, patch.agent_id)) and _can_bear(run)):
+    if not _can_try(run, agent_store.find(run.tx, patch.agent_id)) or not _may_put_off_halt(run):
         return None
     _record(run, target, replace(own.search, tries=Tries(versions=[(one.name, one.version) for one in changes])))
     run.ring.searched += 1
-    orders = {FIRST + key: value for key, value in target.orders.items()}
-    return {"state": "pending", "step": "patch", "outcome": None, "reason": "", "orders": orders}
+    return replace(target, outcome=None, orders=TargetOrders(first=target.orders))
 
 
 def is_open(run: Run, target: Target) -> bool:
     """Return whether the search has taken a target over, and its second patch has not begun."""
-    if FIRST_PATCH not in target.orders or SECOND_PATCH in target.orders or target.state not in {"pending", "running"}:
+    if target.orders.first is None or target.orders.second_patch or target.state not in {"pending", "running"}:
         return False
-    last = order_store.find(run.tx, target.orders["patch"]) if "patch" in target.orders else None
-    return last is None or last.request_as(PatchSpec).clone_only or (last.started_at is None and last.result is None)
+    last = order_store.find(run.tx, target.orders.patch)
+    if last is None or last.request_as(PatchSpec).clone_only:
+        return True
+    return last.started_at is None and last.result is None
 
 
 def is_trying(run: Run, target: Target) -> bool:
@@ -108,7 +96,7 @@ def obstacle(run: Run, target: Target, needs: timedelta) -> str:
     """Return why an open search cannot go on; ``needs`` is the time for a patch of its target."""
     own = _history(run, target)
     tries = own.search.tries
-    if tries is None or own.order_id != target.orders[FIRST_PATCH]:
+    if tries is None or own.order_id != _first(target).patch:
         return "It was patched meanwhile, or its suspect was released."
     if tries.ended:
         return tries.ended
@@ -116,85 +104,128 @@ def obstacle(run: Run, target: Target, needs: timedelta) -> str:
         return "No other update can be installed without the suspect."
     if run.progress.state not in ACTIVE or run.ring.skipped:
         return "Its rollout was stopped."
+    if not tries.is_complete:
+        needs = max(needs, TRY)
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    if current is None or run.now + (needs if tries.is_complete else max(needs, TRY)) >= current.end:
+    if current is None or run.now + needs >= current.end:
         return "The window had no time left."
     return ""
 
 
-def end(run: Run, target: Target, reason: str) -> tuple[dict[str, str], TargetStep]:
-    """Record why a search has ended early; return the orders and the step with which its target had failed."""
+def end(run: Run, target: Target, reason: str) -> TargetOrders:
+    """Record why a search has ended early; return the orders with which its target had failed."""
     own = _history(run, target)
-    if own.order_id == target.orders[FIRST_PATCH]:
+    if own.order_id == _first(target).patch:
         _record(run, target, own.search.without_clones(reason[: clone_try.MAX_REASON] or "An order did not begin."))
     run.ring.searched -= 1
-    orders = rollout_store.first_orders(target)
-    return orders, "probe" if PROOF in orders else "patch"
+    return _first(target)
 
 
 def next_order(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
     """Turn the draft of a patch into the next try, or into the patch with what has passed. Raises Conflict."""
-    search, first = _history(run, target).search, order_store.find(run.tx, target.orders[FIRST_PATCH])
+    search = _history(run, target).search
+    first = order_store.find(run.tx, _first(target).patch)
     if first is None or search.tries is None:
         raise Conflict("Its failed patch is gone.")
     if not search.tries.is_complete:
         if not _can_try(run, machine.agent):
             raise Conflict(f"Its node {machine.node} cannot try it on a clone.")
-        return replace(child, request=child.request | _AS_TRY | _limit(run, first, search.next_try))
+        return _as_try(child, _limit(run, first, search.next_try))
     # It raises if another member of its service needs repair by now; the last try stands for the check.
-    after_failure.check_before(run, target, machine, child, order_store.find(run.tx, target.orders["patch"]))
-    child = after_failure.with_restarts(run, target, machine, after_failure.with_holds(run, target, machine, child))
-    spec = first.request_as(PatchSpec)
-    terms = {"follows": first.id, "guilty": [list(version) for version in search.tries.guilty]}
-    limits = {"follows_canary": spec.follows_canary, "min_age_hours": spec.min_age_hours}
-    return replace(child, request=child.request | terms | limits | _limit(run, first, search.tries.passed))
+    after_failure.check_before(run, target, machine, child, order_store.find(run.tx, target.orders.patch))
+    child = after_failure.with_holds(run, target, machine, child)
+    child = after_failure.with_restarts(run, target, machine, child)
+    failed = first.request_as(PatchSpec)
+    spec = replace(
+        child.request_as(PatchSpec),
+        follows=first.id,
+        guilty=search.tries.guilty,
+        follows_canary=failed.follows_canary,
+        min_age_hours=failed.min_age_hours,
+        limit=_limit(run, first, search.tries.passed),
+    )
+    return child.with_request(spec)
 
 
 def second_patch(run: Run, target: Target) -> StoredOrder | None:
     """Return the patch that has followed a target's search, if the target is to be patched once more."""
-    if target.step != "patch" or FIRST_PATCH not in target.orders or is_open(run, target):
+    if target.step != "patch" or target.orders.first is None or is_open(run, target):
         return None
-    return order_store.find(run.tx, target.orders.get(SECOND_PATCH, target.orders["patch"]))
+    return order_store.find(run.tx, target.orders.second_patch or target.orders.patch)
 
 
 def in_place_of(second: StoredOrder, child: StoredOrder) -> StoredOrder:
-    """Return a patch with what the search has given to the ``second`` one, which it repeats."""
-    terms = {name: second.request[name] for name in ("follows", "guilty", "limit") if name in second.request}
-    return replace(child, request=child.request | terms)
+    """Return a patch that repeats the ``second`` one, with the suspects and versions that the search gave to that."""
+    earlier = second.request_as(PatchSpec)
+    spec = child.request_as(PatchSpec)
+    limit = earlier.limit or spec.limit
+    return child.with_request(replace(spec, follows=earlier.follows, guilty=earlier.guilty, limit=limit))
 
 
 def record(run: Run, target: Target, order: StoredOrder) -> None:
     """Narrow the search by a try that has ended."""
     own = _history(run, target)
-    if own.order_id == target.orders.get(FIRST_PATCH):
-        failed = [target.orders[key] for key in (FIRST_PATCH, f"{FIRST}probe") if key in target.orders]
+    first = _first(target)
+    if own.order_id == first.patch:
+        failed = [key for key in (first.patch, first.probe) if key]
         _record(run, target, clone_try.after(run.tx, own.search, order, failed))
+
+
+def _is_searchable(run: Run, target: Target) -> bool:
+    """Return whether a target is a container that its updates broke, that works again, and was not searched yet."""
+    if not run.request.continues or target.orders.first is not None:
+        return False
+    if not target_key.parse(target.target).is_container:
+        return False
+    verdict = rollout_verdict.of(target)
+    return verdict.level == "failed" and verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED) is not None
 
 
 def _can_try(run: Run, agent: agent_store.Agent | None) -> bool:
     return agent is not None and supports(agent, CLONE_ONLY) and policies.allows_rehearsals(run.tx, agent)
 
 
-def _can_bear(run: Run) -> bool:
-    """Return whether the search may put off a halt: the failure is within the budget, or the halt would spare nobody.
+def _may_put_off_halt(run: Run) -> bool:
+    """Return whether a search may take a failure out of its ring's count, which would otherwise halt the rollout.
 
-    Later rings wait for the search of a canary, and then get only what that has passed with.
+    That is safe for a canary, since later rings wait for its search, and then get only what it has passed with. For
+    any other target, the failure must be within the error budget, or no target is left that a halt would spare.
     """
     is_canary = run.progress.ring == 0 and len(run.progress.rings) > 1
     if is_canary or run.ring_counts()["failed"] <= rollout_ring.bearable(run.ring):
         return True
-    counts = rollout_store.counts(run.tx, run.order.id)
-    if any(ring > run.progress.ring for ring in counts):
+    if any(ring > run.progress.ring for ring in rollout_store.counts(run.tx, run.order.id)):
         return False
     waiting = rollout_store.in_state(run.tx, run.progress, "pending")
-    return not any(target.step == "patch" and FIRST_PATCH not in target.orders for target in waiting)
+    return not any(target.step == "patch" and target.orders.first is None for target in waiting)
 
 
-def _limit(run: Run, first: StoredOrder, versions: list[Version]) -> dict[str, Any]:
-    """Return the terms that let a patch install only these versions, and the new packages that they may need."""
+def _as_try(child: StoredOrder, limit: VersionLimit) -> StoredOrder:
+    """Return an order that patches only a clone, without those terms of its rollout that would touch the guest."""
+    spec = replace(
+        child.request_as(PatchSpec),
+        mode="dry-run",
+        clone_only=True,
+        rehearse=True,
+        protect="none",
+        hooks=[],
+        repair=False,
+        update_images=False,
+        accept_outside_data=[],
+        images=None,
+        limit=limit,
+    )
+    return child.with_request(spec)
+
+
+def _limit(run: Run, first: StoredOrder, versions: list[Version]) -> VersionLimit:
+    """Return the limit that lets a patch install only these versions, and the new packages that they may need."""
     new = [(one.name, one.version) for one in failure_history.tried(run.tx, first) if one.action == _NEW]
-    entries = sorted({f"{bare_name(name)}={version}" for name, version in (*versions, *new)})
-    return {"limit": asdict(VersionLimit(versions=entries))}
+    return VersionLimit(versions=sorted({f"{bare_name(name)}={version}" for name, version in (*versions, *new)}))
+
+
+def _first(target: Target) -> TargetOrders:
+    return target.orders.first or NO_ORDERS
 
 
 def _history(run: Run, target: Target) -> FailureHistory:
@@ -203,4 +234,4 @@ def _history(run: Run, target: Target) -> FailureHistory:
 
 def _record(run: Run, target: Target, search: Search) -> None:
     failure_history.record_tries(run.tx, target.place, search)
-    run.held_back = None
+    run.held_back = None  # it was read before this change

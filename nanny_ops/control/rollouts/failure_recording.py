@@ -7,8 +7,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import snapshot_update
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.rollouts.store.rollout_store import RECHECK, Target
+from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
@@ -18,12 +20,13 @@ def record(tx: Tx, terms: RolloutTerms, target: Target, verdict: TargetVerdict) 
     """Record the verdict of a target that has ended after its patch; its reboot or a later look may have changed it."""
     if terms.policy.mode != "apply" or target.state not in {"succeeded", "failed"}:
         return
-    patch = order_store.find(tx, target.orders["patch"]) if "patch" in target.orders else None
+    patch = order_store.find(tx, target.orders.patch)
     if patch is None or patch.team_id != target.team_id:
         return
-    failure_history.record(
-        tx, patch, verdict, [target.orders[key] for key in (RECHECK, "probe") if key in target.orders]
-    )
+    later_checks = [key for key in (target.orders.recheck, target.orders.probe) if key]
+    failure_history.record(tx, patch, verdict, later_checks)
+    if verdict.level in PASSED and patch_verdict.of(patch).level not in PASSED:  # it was checked on another node
+        snapshot_update.let_expire(tx, patch)
     if terms.continues and patch.vmid is not None and verdict.level not in DOWN:
         _expire_earlier(tx, terms, target, patch, has_passed=verdict.level in PASSED)
 

@@ -1,6 +1,7 @@
 """A canary that had nothing to install, or failed by itself, proves nothing: the next target takes its place."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.fleet import installed as fleet_installed
@@ -9,8 +10,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.rollouts import plan as rollout_plan
-from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import tested as rollout_tested
+from nanny_ops.control.rollouts import transition
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.canary import PRODUCTION
@@ -31,7 +32,7 @@ def replace_one(run: Run, fleet: Availability) -> bool:
     if request.versions != "tested" or request.policy.mode != "apply" or progress.ring or run.ring.skipped:
         return False
     canaries = rollout_store.in_state(run.tx, progress, "succeeded")
-    orders = order_store.get_many(run.tx, [canary.orders["patch"] for canary in canaries])
+    orders = order_store.get_many(run.tx, [canary.orders.patch for canary in canaries])
     busy = {
         key
         for key, order in orders.items()
@@ -39,7 +40,7 @@ def replace_one(run: Run, fleet: Availability) -> bool:
         and ((result := order.result_as(PatchSummary)).package_count or result.image_count)
     }
     platforms = _platforms(run, canaries)
-    proved = {platforms[canary.position] for canary in canaries if canary.orders["patch"] in busy}
+    proved = {platforms[canary.position] for canary in canaries if canary.orders.patch in busy}
     idle = {platforms[canary.position]: canary for canary in canaries if platforms[canary.position] not in proved}
     if not idle or run.ring.baked:
         return False
@@ -56,7 +57,8 @@ def replace_one(run: Run, fleet: Availability) -> bool:
         return False
     successor, canary = min(pairs, key=lambda pair: _is_production(fleet, pair[0]))
     _promote(run, successor)
-    rollout_target.update(run, canary, reason=f"It had nothing to install, so {successor.name} takes its place.")
+    reason = f"It had nothing to install, so {successor.name} takes its place."
+    transition.change(run, canary, replace(canary, reason=reason))
     return True
 
 
@@ -87,7 +89,7 @@ def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
 
 
 def _promote(run: Run, successor: Target) -> None:
-    rollout_target.update(run, successor, ring=0)
+    transition.change(run, successor, replace(successor, ring=0))
     # The hash covers the rings of the targets, and this move must not cost the approvals.
     run.progress.plan_hash = rollout_plan.load(run.tx, run.progress, run.request).digest()
 
@@ -119,4 +121,6 @@ def _is_away(run: Run, fleet: Availability, target: Target) -> bool:
 
 def _is_production(fleet: Availability, target: Target) -> bool:
     machine = fleet.find(target.place)
-    return machine is None or machine.guest is None or not PRODUCTION.isdisjoint(machine.tags)
+    if machine is None or machine.guest is None:
+        return True
+    return not PRODUCTION.isdisjoint(machine.tags) or fleet.serves_dns(machine)

@@ -1,6 +1,5 @@
 """Guests that are locked, mostly by the night's backup: they wait behind the other targets and are no failure."""
 
-import re
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
@@ -11,18 +10,14 @@ from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.logic import order_end
+from nanny_ops.protocol.logic.order_end import BACKUP
 from nanny_ops.protocol.text.clock import EPOCH
 
-#: Proxmox VE's name for the lock of a backup.
-BACKUP = "backup"
 #: How long a backup may take; a lock that lasts longer was probably left behind.
 MAX_BACKUP = timedelta(hours=12)
 #: The pause after an order that met a lock which the inventory does not show.
 RETRY = timedelta(minutes=2)
-#: How agents of all releases say that they found a guest locked, or its backup running. A result has no field for it,
-#: so these words of ``machine.proxmox`` must stay.
-_MET = re.compile(r"is locked \((?P<lock>[\w-]+)\)|the task vzdump is running")
 
 
 class Wait(NamedTuple):
@@ -46,15 +41,14 @@ def find(run: Run, target: Target, machine: Candidate) -> Wait | None:
             return _wait_for(guest.lock)
         if not machine.guest and target.step == "reboot" and (guest.node, guest.lock) == (machine.node, BACKUP):
             return Wait(BACKUP, f"Locked ({BACKUP}): its reboot waits for the backup of {guest.name}.")
-    last = order_store.find(run.tx, target.orders[target.step]) if target.step in target.orders else None
+    last = order_store.find(run.tx, target.order_id) if target.order_id else None
     is_recent = last and is_waiting(target) and (last.finished_at or EPOCH) > run.now - RETRY
     return Wait(target.awaited_lock, target.reason) if is_recent and target.awaited_lock else None
 
 
-def met_by(child: StoredOrder) -> Wait | None:
-    """Return the lock because of which an order has changed nothing; None for any other end."""
-    found = _MET.search(child.reason) if child.outcome in {Outcome.BLOCKED, Outcome.UNPROTECTED} else None
-    return _wait_for(found["lock"] or BACKUP) if found else None
+def met_by(child: StoredOrder) -> Wait:
+    """Return the lock that an order has met; one whose name its result does not tell counts as a backup's."""
+    return _wait_for(order_end.lock_met(child.outcome or "", child.reason) or BACKUP)
 
 
 def is_overdue(run: Run, lock: str, since: datetime) -> bool:

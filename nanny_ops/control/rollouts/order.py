@@ -21,6 +21,7 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.reboot import RebootRequest
+from nanny_ops.protocol.rollback import RollbackRequest
 from nanny_ops.protocol.rollout import RolloutRequest, TargetStep
 
 
@@ -51,6 +52,19 @@ def draft(
     return draft
 
 
+def draft_rollback(
+    tx: Tx, machine: Candidate, snapshot: str, user_id: str, now: datetime, *, start: bool
+) -> StoredOrder:
+    """Return the order that rolls a guest back, not yet stored. Raises Conflict, NotFound, ValidationFailed."""
+    if (agent := machine.agent) is None:
+        raise Conflict(missing_agent.explain(tx, machine.place[0], machine.node))
+    person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})
+    vmid = target_key.parse(machine.target).in_request
+    request = RollbackRequest(agent_id=agent.id, vmid=vmid, snapshot=snapshot, start=start)
+    child = order_service.draft(tx, person, "rollback", agent, request, now)
+    return child.with_request(replace(child.spec, name=machine.name, node=machine.node))
+
+
 def can_probe(request: RolloutRequest, machine: Candidate) -> bool:
     """Return whether the policy has probes that the target's agent can run without a patch."""
     capable = machine.agent is not None and DRY_RUN_PROBES in machine.agent.features
@@ -71,4 +85,4 @@ def restrict(tx: Tx, child: StoredOrder, packages: list[dict[str, Any]] | None) 
         return replace(child, request=image.without_packages(child.request))
     if len(names) > preview.MAX_PACKAGES or script in preview.FULL_UPGRADE_MANAGERS:
         return child
-    return replace(child, request=child.request | {"only": names})
+    return child.with_request(replace(child.request_as(PatchSpec), only=names))

@@ -6,30 +6,34 @@ A target keeps its state meanwhile; ``waiting_since`` is set until the result is
 
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts import retry, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
-from nanny_ops.control.rollouts import verification, window
 from nanny_ops.control.rollouts.availability import Availability
-from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import RECHECK, Target
+from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.text.clock import EPOCH
 
-#: A target is not checked again so soon after its last check, nor for a patch of an earlier run.
-RECENT, NIGHT = timedelta(minutes=1), timedelta(hours=12)
+#: A target is not checked again so soon after its last check.
+RECENT = timedelta(minutes=1)
 #: The recheck begins at least this long before the window closes, when the report is due.
 MARGIN = timedelta(minutes=5)
 #: How much later the order of each further target of a node expires, since they queue there.
 PER_TARGET = timedelta(seconds=15)
+#: Orders for the recheck of a guest that has moved or is down for a moment; the report waits for them.
+ATTEMPTS = 4
 
 
 def time_of(run: Run) -> datetime:
@@ -44,32 +48,68 @@ def place(run: Run) -> None:
     """Order the recheck of each target that is due for it."""
     queued = Counter[str]()
     for target, machine in _candidates(run, run.now - RECENT):
-        # Its verdict stands on its earlier checks, and the report says that it was not checked again.
-        with suppress(Conflict, NoScriptForTarget, NotFound, ValidationFailed):
-            child = rollout_order.draft(run.tx, run.request, machine, "probe", run.order.created_by, run.now)
-            request = child.request | {"verifies": target.orders["patch"], "is_recheck": True}
-            queued[child.agent_id] += 1
-            expires_at = run.now + timedelta(seconds=run.request.wait_seconds) + PER_TARGET * queued[child.agent_id]
-            lifecycle.create(run.tx, replace(child, parent_id=run.order.id, expires_at=expires_at, request=request))
-            target.orders, target.waiting_since = target.orders | {RECHECK: child.id}, run.now
-            rollout_store.save_target(run.tx, target)
+        queued[machine.node] += 1
+        _place(run, target, machine, attempt=0, delay=PER_TARGET * queued[machine.node])
 
 
 def collect(run: Run) -> bool:
-    """Judge the targets whose recheck has ended; return whether any is still open."""
-    targets = rollout_store.in_recheck(run.tx, run.order.id) if run.request.recheck_minutes else []
-    children = order_store.get_many(run.tx, [target.orders[RECHECK] for target in targets])
-    still_open = {key for key, child in children.items() if child.status in OPEN}
+    """Judge the targets whose recheck has ended; return whether any is still open, or is to be repeated."""
+    targets = _in_recheck(run)
+    children = order_store.get_many(run.tx, [target.orders.recheck for target in targets])
+    is_open = False
     for target in targets:
-        if target.orders[RECHECK] not in still_open:
-            rollout_target.update(run, target, waiting_since=None)
-    return bool(still_open)
+        child = children.get(target.orders.recheck)
+        if (child is not None and child.status in OPEN) or _repeat(run, target):
+            is_open = True
+        else:
+            transition.change(run, target, replace(target, waiting_since=None))
+    return is_open
 
 
 def withdraw(run: Run) -> None:
     """Cancel the rechecks that have not begun."""
-    for target in rollout_store.in_recheck(run.tx, run.order.id) if run.request.recheck_minutes else ():
-        rollout_target.cancel_unless_begun(run, target, target.orders[RECHECK])
+    for target in _in_recheck(run):
+        rollout_target.cancel_unless_begun(run, target, target.orders.recheck)
+
+
+def _in_recheck(run: Run) -> list[Target]:
+    return rollout_store.in_recheck(run.tx, run.order.id) if run.request.recheck_minutes else []
+
+
+def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay: timedelta) -> bool:
+    """Order a recheck, and return whether that was possible; if not, the verdict stands on the earlier checks."""
+    try:
+        child = rollout_order.draft(run.tx, run.request, machine, "probe", run.order.created_by, run.now)
+    except (Conflict, NoScriptForTarget, NotFound, ValidationFailed):
+        return False
+    child = child.with_request(replace(child.request_as(PatchSpec), verifies=target.orders.patch, is_recheck=True))
+    child = child.with_request(replace(child.spec, attempt=attempt))
+    expires_at = run.now + timedelta(seconds=run.request.wait_seconds) + delay
+    lifecycle.create(run.tx, replace(child, parent_id=run.order.id, expires_at=expires_at))
+    target.orders = replace(target.orders, recheck=child.id)
+    target.waiting_since = run.now
+    rollout_store.save_target(run.tx, target)
+    return True
+
+
+def _repeat(run: Run, target: Target) -> bool:
+    """Order a recheck again that has not seen its guest, or wait until that is due; return False if it stands."""
+    last = retry.last_attempt(run, target, target.orders.recheck)
+    if last is None or run.progress.state not in ACTIVE:
+        return False
+    order, follows = last
+    has_compared = verification.report_of(run, order.id).watch is not None
+    if has_compared and patch_verdict.end_of(run.tx, order) is not StepEnd.OUT_OF_SIGHT:
+        return False
+    if order.spec.attempt + 1 >= ATTEMPTS:
+        return False
+    if not retry.is_due(run, target, order, follows):
+        retry.ask_for_reading(run, target)
+        return True
+    machine = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now).find(target.place)
+    if machine is None or not verification.can_compare(run, target, machine):
+        return False
+    return _place(run, target, machine, attempt=order.spec.attempt + 1, delay=PER_TARGET)
 
 
 def _candidates(run: Run, checked_before: datetime) -> Iterator[tuple[Target, Candidate]]:
@@ -77,14 +117,16 @@ def _candidates(run: Run, checked_before: datetime) -> Iterator[tuple[Target, Ca
     if not run.request.recheck_minutes:
         return
     targets = rollout_store.changed_and_passed(run.tx, run.order.id)
-    orders = order_store.get_many(run.tx, [key for target in targets for key in target.orders.values()])
+    orders = order_store.get_many(run.tx, [key for target in targets for key in target.orders.ids()])
+    ends = {key: order.finished_at or run.now for key, order in orders.items()}
     fleet = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
     for target in targets:
-        ends = {step: orders[key].finished_at or run.now for step, key in target.orders.items() if key in orders}
-        if ends.get("patch", EPOCH) < run.now - NIGHT or max(ends.values()) > checked_before:
+        if ends.get(target.orders.patch, EPOCH) < run.now - verification.SAME_NIGHT:
+            continue
+        if any(ends.get(key, EPOCH) > checked_before for key in target.orders.ids()):
             continue
         machine = fleet.find(target.place)
-        if machine and verification.applies(run, target, machine) and not _may_be_off(run, fleet, target, machine):
+        if machine and verification.can_compare(run, target, machine) and not _may_be_off(run, fleet, target, machine):
             yield target, machine
 
 

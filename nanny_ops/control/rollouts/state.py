@@ -67,6 +67,11 @@ class Run:
         """Return the current ring."""
         return self.progress.rings[self.progress.ring]
 
+    @property
+    def is_last_ring(self) -> bool:
+        """Return whether no ring follows the current one."""
+        return self.progress.ring == len(self.progress.rings) - 1
+
     def ring_counts(self) -> Counter[str]:
         """Return the number of the current ring's targets by state."""
         return rollout_store.counts(self.tx, self.order.id)[self.progress.ring]

@@ -4,14 +4,25 @@ A step reads everything from the store and takes the time as an argument, so it 
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.orders import lifecycle, watched
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.rollouts import clone_search, idle_canary, lock, recheck, window
+from nanny_ops.control.rollouts import (
+    clone_search,
+    idle_canary,
+    lock,
+    next_order,
+    recheck,
+    transition,
+    verification,
+    window,
+)
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
@@ -24,14 +35,20 @@ from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
 
-#: When a step is repeated for changes that wake no rollout: of other orders and of the fleet, and of a window.
-AGAIN, AGAIN_FOR_WINDOW = timedelta(seconds=30), timedelta(minutes=5)
+#: When a step is repeated for changes of other orders and of the fleet, which wake no rollout.
+AGAIN = timedelta(seconds=30)
+#: Likewise for a change of the window.
+AGAIN_FOR_WINDOW = timedelta(minutes=5)
 
 
 def advance(run: Run) -> datetime | None:
     """Advance by one step; return when the next one is due, unless an order ends before."""
     progress = run.progress
-    _report_overrun(run, rollout_target.collect(run))
+    still_open = rollout_target.collect(run)
+    _report_overrun(run, still_open)
+    fleet = _fleet(run)
+    for target, child in still_open:
+        rollout_target.withdraw_if_moved(run, fleet, target, child)
     recheck.collect(run)
     if progress.state in ACTIVE and len(progress.approvals) < run.request.approvers:
         run.request_approval("An approval has lapsed while the rollout was stopped.", progress.approvals)
@@ -47,6 +64,8 @@ def advance(run: Run) -> datetime | None:
 def admit(run: Run, child: StoredOrder) -> str:
     """Return why an order may not begin: the rollout, its window or the fleet may have changed since it was placed."""
     if child.kind == "patch" and child.request_as(PatchSpec).is_recheck:
+        return ""
+    if child.spec.is_urgent and _sees_to_urgent(run):
         return ""
     if run.progress.state not in ACTIVE:
         return f"Its rollout is {run.progress.state.replace('_', ' ')}."
@@ -67,41 +86,82 @@ def admit(run: Run, child: StoredOrder) -> str:
     return obstacle.reason if obstacle else ""
 
 
+def _fleet(run: Run) -> Availability:
+    return Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
+
+
 def _advance_ring(run: Run) -> datetime | None:
     """Work on the current ring; return the current time if there is more to do at once."""
-    progress, ring = run.progress, run.ring
-    if ring.recheck is not None:
+    if run.ring.recheck is not None:
         return _recheck(run)
-    if ring.skipped:
+    if run.ring.skipped:
         _withdraw(run)
     rollout_target.end_hopeless_searches(run)
-    if ring.skipped:
-        rollout_verdict.skip_pending(run.tx, run.request, run.order.id, progress.ring, "Its ring was skipped.")
-    fleet = Availability(run.tx, progress.team_id, run.request.service_tags, run.now)
-    pending = rollout_store.in_state(run.tx, progress, "pending")
-    ready = [target for target in pending if target.step != "probe" or rollout_target.verify(run, fleet, target)]
-    counts = run.ring_counts()
-    reason = rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1])
-    if reason := reason or _untested_reason(run, counts["failed"]):
-        failed_targets = rollout_store.in_state(run.tx, progress, "failed") or rollout_store.in_state(
-            run.tx, progress, "missed"
-        )
-        example = "".join(f" {target.name}: {_cause(target)}" for target in failed_targets[-1:])
-        run.enter("halted", reason + example + run.remarks(), "halted")
-        recheck.place(run)
+    if run.ring.skipped:
+        rollout_verdict.skip_pending(run.tx, run.request, run.order.id, run.progress.ring, "Its ring was skipped.")
+    fleet = _fleet(run)
+    ready = _ready(run, fleet)
+    if _halt_if_failed(run):
         return None
+    counts = run.ring_counts()
     if not (counts["pending"] or counts["running"]):
         return run.now if idle_canary.replace_one(run, fleet) else _finish_ring(run)
     next_at = _work(run, fleet, ready, counts["running"])
-    if any(target.state not in {"pending", "running"} for target in ready) or _postpone_locked(run, ready):
+    has_ended_one = any(target.state not in {"pending", "running"} for target in ready)
+    if has_ended_one or _postpone_locked(run, ready):
         return run.now
-    return min(next_at, run.now + AGAIN) if len(ready) < counts["pending"] else next_at
+    if len(ready) < counts["pending"]:  # the others wait for an inventory or for their next attempt
+        return min(next_at, run.now + AGAIN)
+    return next_at
+
+
+def _ready(run: Run, fleet: Availability) -> list[Target]:
+    """Return the pending targets that need an order, and room in the ring for it; urgent ones get theirs at once."""
+    ready = []
+    for target in rollout_store.in_state(run.tx, run.progress, "pending"):
+        if target.step == "probe" and not rollout_target.verify(run, fleet, target):
+            continue
+        if verification.is_urgent(run, target):
+            _start_urgent(run, fleet, target)
+        else:
+            ready.append(target)
+    return ready
+
+
+def _start_urgent(run: Run, fleet: Availability, target: Target) -> None:
+    """Check or roll back a guest that may be broken; that waits neither for room in the ring nor for a window."""
+    rollout_target.start(run, fleet, target, run.now + timedelta(seconds=run.request.wait_seconds))
+
+
+def _sees_to_urgent(run: Run) -> bool:
+    """Return whether guests that may be broken are still checked and rolled back; only a person stops that."""
+    if run.ring.skipped:
+        return False
+    return run.progress.state in ACTIVE or (run.progress.state == "halted" and run.progress.reason_code == "failures")
+
+
+def _halt_if_failed(run: Run) -> bool:
+    """Halt the rollout if its ring has failed; return whether it has."""
+    counts = run.ring_counts()
+    reason = rollout_ring.failure_reason(run.ring, counts, is_last=run.is_last_ring)
+    reason = reason or _untested_reason(run, counts["failed"])
+    if not reason:
+        return False
+    causes = rollout_store.in_state(run.tx, run.progress, "failed")
+    causes = causes or rollout_store.in_state(run.tx, run.progress, "missed")
+    if causes:
+        reason += f" {causes[-1].name}: {_cause(causes[-1])}"
+    run.enter("halted", reason + run.remarks(), "halted", code="failures")
+    recheck.place(run)
+    return True
 
 
 def _cause(target: Target) -> str:
     """Return why a target has failed; what broke and the suspect are never cut."""
     verdict = rollout_verdict.of(target)
-    return " ".join(verdict.headlines()) if verdict.breakage else target.reason[:300] or target.outcome or ""
+    if verdict.breakage:
+        return " ".join(verdict.headlines())
+    return target.reason[:300] or target.outcome or ""
 
 
 def _untested_reason(run: Run, failed: int) -> str:
@@ -115,62 +175,86 @@ def _untested_reason(run: Run, failed: int) -> str:
 def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
     """Move the locked targets of a ring that has otherwise passed to the last ring; return whether there were any."""
     progress = run.progress
-    if run.ring is progress.rings[-1] or progress.state not in ACTIVE or not any(map(lock.is_waiting, ready)):
+    if run.is_last_ring or progress.state not in ACTIVE or not any(map(lock.is_waiting, ready)):
         return False
     if not (run.ring_counts()["succeeded"] and lock.are_all_that_is_left(run)):
         return False
     if any(clone_search.is_open(run, target) for target in ready):  # its failure counts in this ring
         return False
     for target in ready:
-        rollout_target.update(run, target, ring=len(progress.rings) - 1)
+        transition.change(run, target, replace(target, ring=len(progress.rings) - 1))
     # The hash covers the rings of the targets, and this move must not cost the approvals.
     progress.plan_hash = rollout_plan.load(run.tx, progress, run.request).digest()
     return True
 
 
 def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) -> datetime:
-    """Start targets while the ring has room and the window has time."""
+    """Start the ``ready`` targets while the ring has room and the window has time; return when to look again."""
     current, following = window.current_and_next(run.tx, run.progress, run.now)
     if current is None:
         return _wait_for_window(run, following, busy=_withdraw(run) or not ready)
-    if run.progress.window_end != current.end and run.request.approvers and run.refresh_plan():
+    is_new_window = run.progress.window_end != current.end
+    if is_new_window and run.request.approvers and run.refresh_plan():
         return run.now
     run.progress.window_end = current.end
-    blocked, room = "", _room(run, running) if ready else 0
-    # Patched targets go first, so that no reboot waits for the rest of the ring; those that were locked go last.
-    # A try comes after the patches, since a rehearsed one would have to wait for it.
-    tries = {target.position for target in ready if clone_search.is_trying(run, target)}
-    for target in sorted(ready, key=lambda one: (one.step == "patch", lock.is_waiting(one), one.position in tries)):
-        is_aside = target.position in tries
-        if running >= room and not is_aside:
+    return _start_in_turn(run, fleet, ready, running, current, following)
+
+
+def _start_in_turn(
+    run: Run, fleet: Availability, ready: Sequence[Target], running: int, current: Span, following: Span | None
+) -> datetime:
+    room = _room(run, running) if ready else 0
+    first_wait = ""
+    for target, is_try in _in_turn(run, ready):
+        if running >= room and not is_try:
             continue
-        if (latest := current.end - rollout_target.order_needs(run, target)) <= run.now:
+        latest = current.end - next_order.order_needs(run, target)
+        if latest <= run.now:
             _miss_if_too_long(run, target, current, following)
             continue
         _begin(run)
         rollout_target.start(run, fleet, target, latest)
-        running += target.state == "running"
-        room += is_aside and target.state == "running"
-        if target.state == "pending":
-            blocked = blocked or f" {target.name} waits: {target.reason}"
-        elif target.state == "failed":
+        if target.state == "failed":  # the ring may have to halt before anything else starts
             return run.now
-    if not (running or blocked) and any(target.state == "pending" for target in ready):
-        return _wait_for_window(run, following, busy=False)
-    run.enter("running", f"Ring {run.ring.name}: {summary(run.ring_counts())}.{'' if running else blocked}")
-    return min(current.end, run.now + (AGAIN if blocked else AGAIN_FOR_WINDOW))
+        if target.state == "running":
+            running += 1
+            if is_try:  # a try on a clone takes no place in the ring
+                room += 1
+        elif target.state == "pending" and not first_wait:
+            first_wait = f" {target.name} waits: {target.reason}"
+    if not (running or first_wait) and any(target.state == "pending" for target in ready):
+        return _wait_for_window(run, following, busy=False)  # none of them fits the rest of this window
+    run.enter("running", f"Ring {run.ring.name}: {summary(run.ring_counts())}.{'' if running else first_wait}")
+    return min(current.end, run.now + (AGAIN if first_wait else AGAIN_FOR_WINDOW))
+
+
+def _in_turn(run: Run, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
+    """Return targets in the order of starting, each with whether its next order is a try on a clone.
+
+    Patched targets go first, so that no reboot waits for the rest of the ring. Those that were locked go last. A try
+    comes after the patches, since a rehearsed one would have to wait for it.
+    """
+
+    def turn(entry: tuple[Target, bool]) -> tuple[bool, bool, bool]:
+        target, is_try = entry
+        return target.step == "patch", lock.is_waiting(target), is_try
+
+    return sorted(((target, clone_search.is_trying(run, target)) for target in ready), key=turn)
 
 
 def _room(run: Run, running: int) -> int:
-    """Return how many targets of the ring may have an open order now."""
+    """Return how many targets of the ring may have an open order now.
+
+    That is its concurrency, and one more for each try on a clone and for each patch that only watches its services.
+    """
     limit = run.ring.concurrency
-    if not (running and (run.request.compares_services or run.ring.searched)):
+    if not running or not (run.request.compares_services or run.ring.searched):
         return limit
     targets = rollout_store.in_state(run.tx, run.progress, "running")
-    aside = sum(clone_search.is_trying(run, target) for target in targets)
+    tries = sum(clone_search.is_trying(run, target) for target in targets)
     if not run.request.compares_services:
-        return limit + aside
-    return limit + aside + watched.excused(run.tx, [target.orders[target.step] for target in targets], limit)
+        return limit + tries
+    return limit + tries + watched.excused(run.tx, [target.order_id for target in targets], limit)
 
 
 def _begin(run: Run) -> None:
@@ -189,18 +273,20 @@ def _begin(run: Run) -> None:
 
 def _miss_if_too_long(run: Run, target: Target, current: Span, following: Span | None) -> None:
     """Mark a target as missed if it fits neither this window nor the next; it would block its ring."""
-    needs = rollout_target.needs(target)
+    needs = next_order.needs(target)
     if following is not None and all(needs >= span.end - span.start for span in (current, following)):
         reason = f"It is expected to take {needs}, which does not fit the window; make the window longer."
-        rollout_target.update(run, target, **rollout_target.not_started(target, Outcome.BLOCKED, reason))
+        transition.give_up(run, target, Outcome.BLOCKED, reason)
 
 
 def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetime:
+    """Let the rollout wait for its next window; one whose ``until`` has come is paused, unless it is ``busy``."""
     longest = timedelta(days=1) if run.progress.schedule_id else AGAIN_FOR_WINDOW  # a schedule wakes its rollout
     if run.progress.state == "running":
         recheck.place(run)
     if following is not None:
         run.enter("waiting", f"Waiting for the next window, at {following.start:%Y-%m-%d %H:%M} UTC.", "waiting")
+        # Never the current time, which would mean that this step has more to do.
         return min(max(following.start, run.now + timedelta(milliseconds=1)), run.now + longest)
     if window.is_paused(run.tx, run.progress, run.now):
         run.enter("waiting", "Its schedule is paused.", "waiting")
@@ -212,20 +298,23 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
             run.emit("blocked")
     elif not busy:
         run.progress.until = None
-        run.enter(
-            "paused", "No further target is expected to end in time; resume to continue without a limit.", "paused"
-        )
+        reason = "No further target is expected to end in time; resume to continue without a limit."
+        run.enter("paused", reason, "paused")
     return run.now + AGAIN_FOR_WINDOW
 
 
 def _finish_ring(run: Run) -> datetime | None:
-    progress, ring = run.progress, run.ring
+    """Go on from a ring whose targets have all ended: to its bake time, the next ring, the recheck or the end."""
+    progress = run.progress
+    ring = run.ring
+    if not ring.skipped and not ring.baked and _take_latecomers(run):
+        return run.now
     if ring.bake_seconds and not (ring.baked or ring.skipped) and run.ring_counts():
         return _bake(run)
     progress.bake_until = None
     if not ring.skipped:
         run.emit("ring_passed", reason=f"Ring {ring.name}: {summary(run.ring_counts())}.")
-    if ring is not progress.rings[-1]:
+    if not run.is_last_ring:
         progress.ring += 1
         return run.now
     if run.request.recheck_minutes and not ring.skipped:
@@ -236,20 +325,26 @@ def _finish_ring(run: Run) -> datetime | None:
     return None
 
 
+def _take_latecomers(run: Run) -> bool:
+    """Add the guests that were stopped when the run was planned, and run by now; return whether there were any."""
+    current, _ = window.current_and_next(run.tx, run.progress, run.now)
+    return current is not None and rollout_plan.add_latecomers(run.tx, run.progress, run.request, run.now)
+
+
 def _recheck(run: Run) -> datetime | None:
     """Wait for the time of the recheck and for its results, and then end the rollout."""
-    progress, ring = run.progress, run.ring
-    if ring.recheck == "due":
+    progress = run.progress
+    if run.ring.recheck == "due":
         until = min(progress.bake_until or run.now, recheck.time_of(run))  # the window may have been shortened
-        if run.now < until and not ring.skipped:
+        if run.now < until and not run.ring.skipped:
             run.enter("baking", f"The services of all changed targets are checked again at {until:%Y-%m-%d %H:%M} UTC.")
             return until
-        ring.recheck = "placed"
+        run.ring.recheck = "placed"
         progress.bake_until = None
         recheck.place(run)
     if recheck.collect(run):
         run.enter("running", "The services of all changed targets are being checked again.")
-        return run.now + AGAIN_FOR_WINDOW
+        return run.now + AGAIN
     _complete(run)
     return None
 
@@ -263,24 +358,29 @@ def _complete(run: Run) -> None:
 
 
 def _bake(run: Run) -> datetime:
+    """Wait for the bake time of a ring, and then have its targets checked once more."""
     progress = run.progress
-    progress.bake_until = progress.bake_until or run.now + timedelta(seconds=run.ring.bake_seconds)
-    if run.now < (until := progress.bake_until):
+    until = progress.bake_until or run.now + timedelta(seconds=run.ring.bake_seconds)
+    if run.now < until:
+        progress.bake_until = until
         run.enter("baking", f"Ring {run.ring.name} bakes until {until:%Y-%m-%d %H:%M:%S} UTC.", "baking")
         return until
     progress.bake_until = None
     run.ring.baked = True
     for target in rollout_store.in_state(run.tx, progress, "succeeded"):
-        rollout_target.update(run, target, state="pending", step="probe", waiting_since=None)
+        transition.go_to(run, target, target, "probe", target.reason)
     return run.now
 
 
 def _hold(run: Run) -> datetime | None:
-    """Advance a rollout that starts no new orders; running orders finish."""
+    """Advance a rollout that is halted, paused, aborted or not approved; running orders finish."""
     progress = run.progress
     rollout_store.change_pending(run.tx, run.order.id, progress.ring, reason="", awaited_lock=None, waiting_since=None)
+    has_urgent = _see_to_urgent(run)
     is_busy = _withdraw(run)
     rollout_target.end_hopeless_searches(run)
+    if has_urgent:
+        return run.now + AGAIN
     if is_busy:
         end = progress.window_end or EPOCH
         return min(end, run.now + AGAIN_FOR_WINDOW) if end > run.now else run.now + AGAIN_FOR_WINDOW
@@ -294,18 +394,38 @@ def _hold(run: Run) -> datetime | None:
     return None
 
 
+def _see_to_urgent(run: Run) -> bool:
+    """Go on with the guests that may be broken although others have halted the rollout; return whether any waits."""
+    if not _sees_to_urgent(run):
+        return False
+    fleet = _fleet(run)
+    waits = False
+    for target in rollout_store.in_state(run.tx, run.progress, "pending"):
+        if not verification.is_urgent(run, target):
+            continue
+        if rollout_target.verify(run, fleet, target):
+            _start_urgent(run, fleet, target)
+        if target.state == "pending":
+            waits = True
+    return waits
+
+
 def _withdraw(run: Run) -> bool:
-    """Withdraw the orders that have not started; return whether any is running."""
+    """Withdraw the orders that have not started, except urgent ones; return whether any order is still open."""
     running = rollout_store.in_state(run.tx, run.progress, "running")
+    orders = order_store.get_many(run.tx, [target.order_id for target in running])
     for target in running:
-        rollout_target.withdraw(run, target, target.orders[target.step])
+        is_urgent = target.order_id in orders and orders[target.order_id].spec.is_urgent
+        if not (is_urgent and _sees_to_urgent(run)):
+            rollout_target.withdraw(run, target)
     return any(target.state == "running" for target in running)
 
 
 def _report_overrun(run: Run, still_open: Sequence[tuple[Target, StoredOrder]]) -> None:
     """Report, once per window, the orders that still run at its end."""
-    if run.progress.window_end is not None and run.progress.window_end <= run.now:
-        run.progress.window_end = None
-        names = [target.name for target, child in still_open if child.status == Status.RUNNING]
-        if names and window.current_and_next(run.tx, run.progress, run.now)[0] is None:
-            run.emit("overrun", targets=names, reason=f"Still running at the end of the window: {', '.join(names)}.")
+    if run.progress.window_end is None or run.progress.window_end > run.now:
+        return
+    run.progress.window_end = None
+    names = [target.name for target, child in still_open if child.status == Status.RUNNING]
+    if names and window.current_and_next(run.tx, run.progress, run.now)[0] is None:
+        run.emit("overrun", targets=names, reason=f"Still running at the end of the window: {', '.join(names)}.")

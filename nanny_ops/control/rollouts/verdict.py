@@ -11,7 +11,8 @@ from nanny_ops.control.patching.failure import held_versions, next_steps
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import FIRST_PATCH, SECOND_PATCH, Target
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -47,8 +48,8 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
     elif (target.state, target.step) == ("pending", "reboot") and verdict.reason("would_not_start"):
         target.state, target.reason = "missed", "Patched, but not rebooted, since a service would not start again."
         verdict = _judge(tx, terms, target)
-    if verdict.level in DOWN and "patch" in target.orders:
-        snapshot_store.keep_of_order(tx, target.orders["patch"])
+    if verdict.level in DOWN and target.orders.patch:
+        snapshot_store.keep_of_order(tx, target.orders.patch)
     target.verdict = patch_verdict.to_stored(verdict)
     rollout_store.save_target(tx, target)
     failure_recording.record(tx, terms, target, verdict)
@@ -67,7 +68,7 @@ def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, r
 def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     outcome = target.outcome or ""
     facts = Facts(reboot_rule=terms.reboot, state=target.state, step=target.step, outcome=outcome, reason=target.reason)
-    verdict = patch_verdict.judge_target(tx, target.team_id, target.orders, facts)
+    verdict = patch_verdict.judge_target(tx, target.team_id, target.orders.to_stored(), facts)
     if first := _of_search(tx, target, has_passed=verdict.level in PASSED):
         reasons = sorted([first, *verdict.reasons], key=lambda reason: LEVELS.index(reason.entry.level))
         return replace(verdict, level=reasons[0].entry.level, reasons=reasons)
@@ -76,17 +77,17 @@ def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
 
 def of_first_patch(tx: Tx, target: Target) -> TargetVerdict:
     """Return the verdict with which a target had failed before its search on clones, without the node's suspect."""
-    orders = rollout_store.first_orders(target)
-    facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if "rollback" in orders else Facts()
-    return next_steps.without_suspect(patch_verdict.judge_target(tx, target.team_id, orders, facts))
+    orders = target.orders.first or NO_ORDERS
+    facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if orders.rollback else Facts()
+    return next_steps.without_suspect(patch_verdict.judge_target(tx, target.team_id, orders.to_stored(), facts))
 
 
 def _of_search(tx: Tx, target: Target, *, has_passed: bool) -> VerdictReason | None:
     """Return what a target has been through, if a search on clones has led to a second patch, and that has ended."""
-    if FIRST_PATCH not in target.orders or target.state in {"pending", "running"}:
+    if target.orders.first is None or target.state in {"pending", "running"}:
         return None
-    last = order_store.find(tx, target.orders.get("patch", ""))
-    second = order_store.find(tx, target.orders[SECOND_PATCH]) if SECOND_PATCH in target.orders else last
+    last = order_store.find(tx, target.orders.patch)
+    second = order_store.find(tx, target.orders.second_patch) if target.orders.second_patch else last
     if second is None or not (guilty := second.request_as(PatchSpec).guilty):
         return None
     first = of_first_patch(tx, target)

@@ -1,100 +1,103 @@
-"""The check after a reboot or the bake time against the state before the patch, and the rollback that may follow it.
+"""The step ``probe`` of a target: which checks its node can make, and whether it may be rolled back.
 
-All of it belongs to the step ``probe``. While the rollback or the check after it runs, that is the step's order;
-afterwards the check that found the failure is again, since it has the evidence.
+The step has up to three orders: the health check after the reboot or the bake time, the rollback of a guest that was
+found broken, and the health check after that rollback.
 """
 
-from dataclasses import replace
-from typing import Any
+from datetime import datetime, timedelta
 
-from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.orders import order_service
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import carried_baseline
+from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import WATCH
-from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import PatchReport, restored
-from nanny_ops.protocol.rollback import RollbackRequest
+from nanny_ops.protocol.probe import MAX_PROBES, Probe
+from nanny_ops.protocol.text.clock import EPOCH
 
-#: Keys among a target's orders: the check that has found it broken, its rollback, and the check after that.
-FAILED, ROLLBACK, PROOF = "failed_check", "rollback", "rollback_check"
+#: Services need time to start: a probe that fails this soon after a reboot is repeated afterwards.
+STARTUP = timedelta(minutes=2)
+#: A rollback would discard too much if its patch is older than this, as from an earlier window.
+SAME_NIGHT = timedelta(hours=12)
+#: How long after its last order a guest that may be broken is still checked and rolled back. A person may have
+#: repaired it by then.
+URGENT_FOR = timedelta(hours=2)
 
 
-def applies(run: Run, target: Target, machine: Candidate) -> bool:
-    """Return whether the target's node has the state before its patch, and can compare with that."""
-    if machine.agent is None or WATCH not in machine.agent.features or machine.node != target.node:
+def can_compare(run: Run, target: Target, machine: Candidate) -> bool:
+    """Return whether the node that has the target now can compare it with its state before the patch."""
+    patch = order_store.find(run.tx, target.orders.patch)
+    if machine.agent is None or patch is None:
         return False
-    return _report(run, target.orders.get("patch", "")).watch is not None
+    return carried_baseline.can_check(run.tx, patch, machine.agent)
+
+
+def unit_probes(run: Run, target: Target) -> list[Probe]:
+    """Return a probe for each service that ran before the patch, and that a start should have brought back.
+
+    They stand in for the comparison where a node cannot make it. Only a policy that restarts services gets them, so
+    that a schedule from before that option does not begin to halt.
+    """
+    policy = run.request.policy
+    if not policy.restart_services or not (target.orders.reboot or target.orders.rollback or was_unseen(run, target)):
+        return []
+    names = report_of(run, target.orders.patch).boot_services
+    probes = [Probe(kind="unit", unit=name) for name in names if UNIT.fullmatch(name)]
+    return probes[: MAX_PROBES - len(policy.probes)]
+
+
+def was_unseen(run: Run, target: Target) -> bool:
+    """Return whether the guest left its node's sight during its patch, so that the job could not finish with it."""
+    return report_of(run, target.orders.patch).end in {StepEnd.OUT_OF_SIGHT, StepEnd.BROKEN_AND_MOVED}
+
+
+def may_roll_back(run: Run, target: Target) -> bool:
+    """Return whether the rollout rolls a guest back if it finds it broken.
+
+    A guest that has passed its checks is never rolled back, as after the bake time: it has served since.
+    """
+    if run.ring.baked or run.request.policy.rollback != "auto" or not snapshot_of(run, target):
+        return False
+    if report_of(run, target.orders.patch).outside_data:  # old images would meet data that new ones have migrated
+        return False
+    if not (target.orders.reboot or was_unseen(run, target)):
+        return False
+    return ended_at(run, target.orders.patch) > run.now - SAME_NIGHT
 
 
 def is_rollback_due(target: Target) -> bool:
     """Return whether the next order of a target is its rollback."""
-    return target.step == "probe" and FAILED in target.orders and ROLLBACK not in target.orders
+    return target.step == "probe" and bool(target.orders.failed_check) and not target.orders.rollback
 
 
-def draft_rollback(run: Run, target: Target, machine: Candidate) -> StoredOrder:
-    """Return the order that rolls a guest back, not yet stored. Raises Conflict, NotFound, ValidationFailed."""
-    if (agent := machine.agent) is None:
-        raise Conflict(f"No agent runs on its node {machine.node}.")
-    person = Person(run.order.created_by, "", "", is_admin=False, roles={agent.team_id: "operator"})
-    vmid = target_key.parse(machine.target).in_request
-    request = RollbackRequest(agent_id=agent.id, vmid=vmid, snapshot=_snapshot(run, target))
-    draft = order_service.draft(run.tx, person, "rollback", agent, request, run.now)
-    return replace(draft, request=draft.request | {"name": machine.name, "node": machine.node})
+def is_urgent(run: Run, target: Target) -> bool:
+    """Return whether a guest may be broken right now, so that neither a halt nor the window's end stops its next order.
+
+    That is the check after its reboot, its rollback, and the check after that.
+    """
+    orders = target.orders
+    if target.step != "probe":
+        return False
+    if not orders.failed_check and not may_roll_back(run, target):
+        return False
+    evidence = orders.rollback or orders.failed_check or orders.reboot or orders.patch
+    return ended_at(run, evidence) > run.now - URGENT_FOR
 
 
-def after(run: Run, target: Target, child: StoredOrder) -> dict[str, Any] | None:
-    """Return the new state of a target whose order of this step has ended; None if its other probes decide."""
-    if FAILED in target.orders:
-        return _after_rollback(run, target, child) if child.kind == "rollback" else _after_proof(run, target, child)
-    watch = _report(run, child.id).watch
-    if watch is None or watch.result != "broken":
-        return None
-    # Old images would meet data that the new ones may have migrated.
-    may_go_back = run.request.policy.rollback == "auto" and not _report(run, target.orders["patch"]).outside_data
-    if "reboot" in target.orders and may_go_back and _snapshot(run, target):
-        return {"state": "pending", "reason": watch.reason, "orders": target.orders | {FAILED: child.id}}
-    return {"state": "failed", "outcome": Outcome.UNHEALTHY.value, "reason": watch.reason}
+def snapshot_of(run: Run, target: Target) -> str:
+    """Return the name of the snapshot from before a target's patch; empty if it has none."""
+    return report_of(run, target.orders.patch).snapshot_name() or ""
 
 
-def _after_rollback(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
-    orders = target.orders | {"probe": target.orders[FAILED], ROLLBACK: child.id}
-    if child.outcome == Outcome.OK:
-        return {"state": "pending", "reason": "Rolled back; its services are checked.", "orders": orders}
-    is_untouched = child.started_at is None or child.outcome in (Outcome.REFUSED, Outcome.BLOCKED)
-    outcome = Outcome.UNHEALTHY if is_untouched else Outcome.ROLLBACK_FAILED
-    reason = f"{_failure(run, target)} {child.reason}"
-    return {"state": "failed", "outcome": outcome.value, "reason": reason, "orders": orders}
+def ended_at(run: Run, order_id: str) -> datetime:
+    """Return when an order has ended; ``EPOCH`` if it has not, or there is no such order."""
+    order = order_store.find(run.tx, order_id) if order_id else None
+    return (order.finished_at or EPOCH) if order else EPOCH
 
 
-def _after_proof(run: Run, target: Target, child: StoredOrder) -> dict[str, Any]:
-    report, start = _report(run, child.id), f"Rolled back to {_snapshot(run, target)}"
-    if lost := [change.text for change in report.service_changes or () if change.is_lost_now]:
-        outcome, result = Outcome.ROLLBACK_FAILED, f", but the guest is still not healthy: {'; '.join(lost)[:1000]}."
-    elif report.watch is None or report.watch.result in ("unknown", "broken"):
-        why = report.watch.reason if report.watch else child.reason
-        outcome, result = Outcome.ROLLBACK_FAILED, f", but the guest was not seen healthy. {why}"
-    else:
-        outcome, result = Outcome.ROLLED_BACK, "; the guest is as healthy as before."
-    orders = target.orders | {"probe": target.orders[FAILED], PROOF: child.id}
-    reason = f"{start}{result} {_failure(run, target)}"
-    return {"state": "failed", "outcome": outcome.value, "reason": reason, "orders": orders}
-
-
-def _failure(run: Run, target: Target) -> str:
-    watch = _report(run, target.orders[FAILED]).watch
-    return f"Not healthy after the reboot: {watch.reason if watch else ''}".strip()
-
-
-def _snapshot(run: Run, target: Target) -> str:
-    shield = _report(run, target.orders["patch"]).protection
-    return shield.name if shield and shield.kind == "snapshot" and shield.kept else ""
-
-
-def _report(run: Run, order_id: str) -> PatchReport:
+def report_of(run: Run, order_id: str) -> PatchReport:
+    """Return the report of a patch or a check; an empty one if it has none."""
     return restored(patch_store.report_of(run.tx, order_id) or {})

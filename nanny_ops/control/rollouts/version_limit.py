@@ -1,7 +1,7 @@
 """Which versions the targets of a running rollout may install: those of its canaries, and those that are old enough."""
 
 from collections.abc import Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from datetime import timedelta
 from itertools import islice
 
@@ -13,6 +13,7 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import cve, script_support
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import offered_store, package_store, patch_store
@@ -25,11 +26,10 @@ from nanny_ops.control.rollouts.store.tested_store import Proof
 from nanny_ops.control.rollouts.tested import Tested
 from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.agents.feature import VERSIONS
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT, restored
 
-#: The key among a target's orders of the dry run that has found out its packages before its patch.
-CHECK = "check"
 #: Reasons to leave an update that hold for all targets of a rollout. With any other, the old version proves nothing.
 LEFT_BY_ALL = frozenset({"not_security", "security_unknown", "not_selected", *LEFT_BY_LIMIT})
 #: The newest versions of a package that are old enough, of all distributions, among which a target may choose.
@@ -59,15 +59,17 @@ def _limit(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> 
         return child, False  # the plan has said so
     found = _installed(run, target)
     if found is None and not was_checked(run, target) and (request.min_age_hours or _tested(run)):
-        return replace(child, request=child.request | after_failure.AS_CHECK), True
+        return after_failure.as_check(child), True
     pending = {row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)}
     limit = _of_canaries(run, found, pending) if follows else VersionLimit(untested=["*"], if_untested="install")
     if request.min_age_hours:
         limit = _old_enough(run, target, limit, pending)
     if request.continues:
         limit = after_failure.without_suspects(run, target, limit)
-    terms = {"limit": asdict(limit), "min_age_hours": request.min_age_hours, "follows_canary": follows}
-    return replace(child, request=child.request | terms), False
+    spec = replace(
+        child.request_as(PatchSpec), limit=limit, min_age_hours=request.min_age_hours, follows_canary=follows
+    )
+    return child.with_request(spec), False
 
 
 def with_images(run: Run, target: Target, child: StoredOrder, *, is_bound: bool) -> StoredOrder:
@@ -85,7 +87,7 @@ def with_images(run: Run, target: Target, child: StoredOrder, *, is_bound: bool)
         plan = image_limit.within_plan(plan, planned.get("images", []))
     if run.request.continues:
         plan = image_limit.with_suspects(plan, after_failure.held_back_of(run), target.place)
-    return replace(child, request=child.request | {"images": asdict(plan)})
+    return child.with_request(replace(spec, images=plan))
 
 
 def wait_reason(run: Run, target: Target) -> str:
@@ -129,8 +131,11 @@ def was_checked(run: Run, target: Target) -> bool:
 
 
 def _check(run: Run, target: Target) -> StoredOrder | None:
-    check = order_store.find(run.tx, target.orders[CHECK]) if CHECK in target.orders else None
-    return check if check and check.started_at else None  # one that was withdrawn is ordered again
+    """Return the dry run that has preceded the target's patch; one that was withdrawn or prevented is ordered again."""
+    check = order_store.find(run.tx, target.orders.check) if target.orders.check else None
+    if check is None or check.started_at is None or step_end.was_prevented(patch_verdict.end_of(run.tx, check)):
+        return None
+    return check
 
 
 def _installed(run: Run, target: Target) -> Installed | None:

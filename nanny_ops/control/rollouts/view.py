@@ -73,13 +73,14 @@ def targets(
     found, total = rollout_store.target_page(tx, order.id, limit, offset, state, ring)
     causes = {child.id: caveats.of(child).unprotected for child in _unprotected(tx, order)}
     losses = {child.id: caveats.of(child).lost for child in caveats.patches_with_loss(tx, order.id)}
-    same = ("ring", "name", "node", "state", "step", "outcome", "reason", "orders")
+    same = ("ring", "name", "node", "state", "step", "outcome", "reason")
     return [
         RolloutTarget(
             target=target_key.parse(row.target).in_order,
             **{key: getattr(row, key) for key in same},
-            unprotected=causes.get(row.orders.get("patch", ""), ""),
-            lost=losses.get(row.orders.get("patch", ""), ""),
+            orders=row.orders.to_stored(),
+            unprotected=causes.get(row.orders.patch, ""),
+            lost=losses.get(row.orders.patch, ""),
             verdict=rollout_verdict.of(row),
         )
         for row in found

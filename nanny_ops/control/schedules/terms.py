@@ -1,8 +1,6 @@
-"""What a stored schedule orders: its definition, its targets, and the request for its rollout."""
+"""What a stored schedule orders: its targets, and the request for its rollout."""
 
 from dataclasses import fields
-
-import msgspec
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
@@ -10,26 +8,20 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.schedules import conflict
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutTerms
-from nanny_ops.protocol.schedule import ScheduleRequest
-
-
-def restore(schedule: Schedule) -> ScheduleRequest:
-    """Return the definition of a schedule; its ``window`` is an ID."""
-    return msgspec.convert(schedule.request, ScheduleRequest)
 
 
 def to_rollout(schedule: Schedule) -> RolloutRequest:
     """Return the request for a schedule's rollout."""
-    request = restore(schedule)
+    request = schedule.definition
     terms = {field.name: getattr(request, field.name) for field in fields(RolloutTerms)}
     return RolloutRequest(**terms, name=schedule.name, team_id=schedule.team_id)
 
 
-def choose(tx: Tx, schedule: Schedule) -> selection.SelectionResult:
-    """Return the targets that a schedule would patch now."""
-    wanted, unwanted = conflict.selections(schedule.request)
-    start_stopped = schedule.request["policy"]["start_stopped"]
-    return selection.choose(tx, schedule.team_id, wanted, unwanted, start_stopped=start_stopped)
+def choose(tx: Tx, schedule: Schedule, *, can_wait: bool = False) -> selection.SelectionResult:
+    """Return the targets that a schedule would patch now; with ``can_wait`` also those that are down for a moment."""
+    wanted, unwanted = conflict.selections(schedule.definition)
+    start_stopped = schedule.definition.policy.start_stopped
+    return selection.choose(tx, schedule.team_id, wanted, unwanted, start_stopped=start_stopped, can_wait=can_wait)
 
 
 def operator(schedule: Schedule) -> Person:

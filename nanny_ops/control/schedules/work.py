@@ -77,13 +77,13 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     if earlier is not None:
         return Started("open", earlier.id, "" if earlier.status == Status.PENDING else "Earlier work continues.")
     note = f"Targets in the schedules of their agents: {len(held)}." if held else ""
-    if held or schedule.request["select"]["updates"]:
-        chosen = schedule_terms.choose(tx, schedule)
+    if held or schedule.definition.select.updates:
+        chosen = schedule_terms.choose(tx, schedule, can_wait=True)
         rest = {target.place for target in chosen.targets} - held
         if not rest and (held or not any(item.why.startswith("unknown") for item in chosen.skipped)):
             return Started("open", "", note or "No target has such updates.")
     try:
-        if schedule.request["maintenance"]:
+        if schedule.definition.maintenance:
             return Started("open", _start_maintenance(tx, schedule, run, now).id)
         return Started("open", _start_rollout(tx, schedule, now, held, _number(run)).id, note)
     except NannyError as error:  # raised before anything is written
@@ -100,9 +100,9 @@ def blockage(tx: Tx, schedule: Schedule) -> Started | None:
 
 def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> datetime | None:
     """Request approval for the next run ahead of time; return when to do so, if later."""
-    if not schedule.request["approvers"] or schedule.next_at is None or schedule.prepared_for == schedule.next_at:
+    if not schedule.definition.approvers or schedule.next_at is None or schedule.prepared_for == schedule.next_at:
         return None
-    ahead = timedelta(hours=min(APPROVAL_LEAD_HOURS, schedule.request["approval_hours"] / 2))
+    ahead = timedelta(hours=min(APPROVAL_LEAD_HOURS, schedule.definition.approval_hours / 2))
     if now < (ask_at := schedule.next_at - ahead):
         return ask_at
     schedule_store.change(tx, schedule, prepared_for=schedule.next_at)
@@ -177,7 +177,7 @@ def order_ids(run: Run) -> dict[str, str]:
 
 def is_replaced(tx: Tx, schedule: Schedule, earlier: StoredOrder) -> bool:
     """Return whether failures have halted a rollout that the next run replaces; one that a user has halted stays."""
-    if earlier.kind != "rollout" or not schedule_terms.restore(schedule).continues:
+    if earlier.kind != "rollout" or not schedule.definition.continues:
         return False
     progress = rollout_store.get(tx, earlier.id)
     ring, counts = progress.rings[progress.ring], rollout_store.counts(tx, earlier.id)[progress.ring]
@@ -201,7 +201,7 @@ def _gives_way(tx: Tx, schedule: Schedule, earlier: StoredOrder, now: datetime) 
 
     One with approvals continues, since a new one would have to be approved while its window is open.
     """
-    if earlier.kind != "rollout" or schedule.request["approvers"]:
+    if earlier.kind != "rollout" or schedule.definition.approvers:
         return False
     run = RolloutRun.load(tx, earlier, now)
     if run.ring is not run.progress.rings[-1] or not lock.are_all_that_is_left(run):
@@ -228,7 +228,7 @@ def _start_rollout(
 
 
 def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> StoredOrder:
-    terms = schedule_terms.restore(schedule)
+    terms = schedule.definition
     hosts = sorted(schedule_terms.choose(tx, schedule).targets, key=lambda host: host.name)
     if not hosts:
         raise ValidationFailed("No node fits the selection; change it.")

@@ -28,7 +28,12 @@ from nanny_ops.protocol.text import clock
 LITTLE_DISCARDED = 600
 #: Outcomes that a step in the guest also has if the guest is moved or stopped under it.
 _MAY_BE_OF_THE_GUEST = (*UNREACHABLE, Outcome.AGENT_ERROR, Outcome.HOOK_FAILED, Outcome.UNPROTECTED)
-_AFTER_ROLLBACK = (StepEnd.ROLLED_BACK, StepEnd.ROLLED_BACK_UNCHECKED, StepEnd.ROLLBACK_FAILED)
+_AFTER_ROLLBACK = (
+    StepEnd.BROKEN_AND_MOVED,
+    StepEnd.ROLLED_BACK,
+    StepEnd.ROLLED_BACK_UNCHECKED,
+    StepEnd.ROLLBACK_FAILED,
+)
 
 
 def without_change(context: JobContext, run_result: RunResult) -> StepEnd | None:

@@ -38,8 +38,9 @@ def roll_back(context: JobContext) -> str:
         return _roll_back(context)
     except StepFailed as error:
         # Whatever has failed, the guest was changed; an end such as "moved" would say that it was not.
-        context.remember(end=StepEnd.ROLLBACK_FAILED)
-        raise StepFailed(Outcome.ROLLBACK_FAILED, error.problem.reason, end=StepEnd.ROLLBACK_FAILED) from error
+        end = StepEnd.BROKEN_AND_MOVED if error.end is StepEnd.BROKEN_AND_MOVED else StepEnd.ROLLBACK_FAILED
+        context.remember(end=end)
+        raise StepFailed(Outcome.ROLLBACK_FAILED, error.problem.reason, end=end) from error
 
 
 def _roll_back(context: JobContext) -> str:
@@ -122,7 +123,9 @@ def _restore_snapshot(context: JobContext, steps: GuestRollback, protection: Pro
         except StepFailed as error:
             advice = f"It still has the patch; 'nanny-ops snapshot rollback {steps.name}' rolls it back where it is."
             reason = f"The rollback to {steps.name} failed: {error.problem.reason} {advice}"
-            raise StepFailed(Outcome.ROLLBACK_FAILED, reason) from error
+            has_only_moved = error.end is StepEnd.MOVED and not steps.has_task
+            end = StepEnd.BROKEN_AND_MOVED if has_only_moved else None
+            raise StepFailed(Outcome.ROLLBACK_FAILED, reason, end=end) from error
         except ProxmoxError as error:
             # After ProxmoxGone, the next attempt finds out where the guest is.
             if context.pace.tick() >= until or not (may_pass(error) or isinstance(error, ProxmoxGone)):

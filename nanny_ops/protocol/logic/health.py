@@ -72,6 +72,9 @@ def compare(
         return Health("worse", watch.reason)
     if watch is not None and watch.result == "unknown":
         return Health("unknown", watch.reason)
+    for probe in probes:
+        if probe.name == SERVICES and probe.healthy is None and SERVICES not in excused:
+            return Health("unknown", probe.reason)
     if watch is None and not any(probe.healthy for probe in probes):
         return Health("unproven")
     return Health("as_before")

@@ -9,6 +9,8 @@ from datetime import datetime
 from typing import Any, Protocol, Self
 
 from nanny_ops.protocol.application import WHY_LEFT
+from nanny_ops.protocol.logic import health, order_end, step_end
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import (
     INSTALLATION,
@@ -37,10 +39,16 @@ _INSTALLED = frozenset({*GOOD, Outcome.PARTIAL})
 _ROLLBACKS = frozenset({Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED})
 #: Outcomes of a script that has run, and may have changed packages without listing them.
 _UNLISTED = frozenset({Outcome.SCRIPT_FAILED, Outcome.BAD_OUTPUT, Outcome.ROLLBACK_FAILED, Outcome.AGENT_ERROR})
+#: The ends of a reboot from which a guest has not come back.
+_NOT_BACK = frozenset({StepEnd.DID_NOT_START, StepEnd.DID_NOT_BOOT})
 
 
 class OrderRow(Protocol):
     """The columns of an order that a verdict depends on."""
+
+    @property
+    def kind(self) -> str:
+        """Its kind."""
 
     @property
     def status(self) -> str:
@@ -74,6 +82,7 @@ class OrderFacts:
     status: str = Status.COMPLETED
     outcome: str = Outcome.OK
     reason: str = ""
+    end: StepEnd = StepEnd.DONE
     started_at: datetime | None = None
     #: Whether it has begun; an agent of the first release sends a result without saying so before.
     began: bool = True
@@ -90,7 +99,7 @@ class OrderFacts:
     def of(cls, order: OrderRow, report: Mapping[str, Any] | None = None) -> Self:
         """Read a stored order with its stored report."""
         result = order.result or {}
-        return cls(
+        facts = cls(
             status=order.status,
             outcome=order.outcome or (Outcome.OK if order.status == Status.COMPLETED else Outcome.UNKNOWN),
             reason=order.reason,
@@ -103,6 +112,17 @@ class OrderFacts:
             images_obstacle=result.get("images_obstacle", ""),
             report=restored(report or {}),
         )
+        return replace(facts, end=facts._name_end(order.kind, result))
+
+    def _name_end(self, kind: str, result: Mapping[str, Any]) -> StepEnd:
+        if not self.began:
+            return order_end.of_unbegun(self.outcome)
+        if kind == "reboot":
+            ran_before = bool(result.get("before"))
+            return order_end.of_reboot(self.outcome, self.reason, result.get("end", ""), ran_before=ran_before)
+        if kind == "rollback":
+            return order_end.of_rollback(self.outcome)
+        return order_end.of_patch(self.outcome, self.reason, self.report)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -142,6 +162,8 @@ def judge(facts: Facts) -> TargetVerdict:
     reasons = [*_of_rollback(facts, patch)] if undone else [*_of_patch(facts, patch)]
     if patch.report.rehearsal is not None and patch.report.rehearsal.left:
         reasons.append(_reason("clone_left", patch.report.rehearsal.left))
+    if patch.report.lock_left:
+        reasons.append(_reason("lock_left", patch.report.lock_left))
     by_code = {reason.code: reason for reason in reasons}
     reasons = sorted(by_code.values(), key=lambda reason: LEVELS.index(reason.entry.level))
     level = reasons[0].entry.level if reasons else "success"
@@ -198,12 +220,17 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
 
 
 def _of_outcome(order: OrderFacts) -> VerdictReason:
+    if order.end is StepEnd.MOVED:
+        return _reason("moved", order.reason)
+    if order.end is StepEnd.AGENT_SILENT:
+        return _reason("health_unknown", order.reason)
     cut_off = order.began and order.outcome in {Outcome.CANCELLED, Outcome.EXPIRED}
     return _reason("interrupted" if cut_off else order.outcome, order.reason)
 
 
 def _of_rollback(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
-    is_ordered = facts.outcome in _ROLLBACKS and patch.outcome not in _ROLLBACKS
+    # The rollout has the last word if it has ordered the rollback, or the check after it.
+    is_ordered = facts.outcome in _ROLLBACKS and (patch.outcome not in _ROLLBACKS or facts.rollback is not None)
     outcome, detail = (facts.outcome, facts.reason) if is_ordered else (patch.outcome, patch.reason)
     probes = patch.report.probes
     was_healthy = {probe.name for probe in probes if probe.stage == "before" and probe.healthy}
@@ -229,6 +256,8 @@ def _of_health(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
             yield _reason("failed_later", later.watch.reason)
         return
     yield from _of_losses(_losses(first), "service_lost")
+    if patch.end is StepEnd.OUT_OF_SIGHT and facts.state in {"pending", "running"}:
+        return  # its rollout is about to check it
     if (watch := first.watch) is None or watch.result == "healthy":
         return
     if watch.result not in {"broken", "degraded"}:
@@ -282,7 +311,9 @@ def _of_recheck(recheck: OrderFacts, patch: OrderFacts) -> Iterator[VerdictReaso
 def _of_later_failure(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     """Yield why a target has failed at its reboot or afterwards, unless the comparison of its services says so."""
     reboot, probe = facts.reboot, facts.probe
-    if facts.step == "reboot" and reboot is not None and reboot.outcome != Outcome.TARGET_STOPPED:
+    if facts.step == "reboot" and reboot is not None and reboot.end in _NOT_BACK:
+        yield _reason("down_after_patch", facts.reason)
+    elif facts.step == "reboot" and reboot is not None and reboot.outcome != Outcome.TARGET_STOPPED:
         yield _of_outcome(reboot)
     elif facts.outcome == Outcome.PARTIAL and probe is None:  # the kernel is checked before the probes
         yield _reason("wrong_kernel", facts.reason)
@@ -343,7 +374,7 @@ def _was_rebooted(facts: Facts) -> bool:
 
 def _changed(patch: OrderFacts, reasons: list[VerdictReason]) -> bool | None:
     codes = {reason.code for reason in reasons}
-    if not patch.applies or Outcome.ROLLED_BACK in codes:
+    if not patch.applies or Outcome.ROLLED_BACK in codes or step_end.was_prevented(patch.end):
         return False
     if Outcome.ROLLBACK_FAILED in codes:
         return None
@@ -356,7 +387,10 @@ def _changed(patch: OrderFacts, reasons: list[VerdictReason]) -> bool | None:
 def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     """Return what broke by the last look that has found anything; None if no look has."""
     reports = [order.report for order in (facts.probe, patch) if order is not None]
-    if not (what := next(filter(None, map(_what_broke, reports)), "")):
+    what = next(filter(None, map(_what_broke, reports)), "")
+    if facts.reboot is not None and facts.reboot.end in _NOT_BACK and facts.probe is None:
+        what = f"It did not come back from its reboot. {facts.reboot.reason}".strip()
+    if not what:
         return None
     evidence = next((item for report in reports for item in report.evidence if item.line), None)
     found = Breakage(what=what[:MAX_DETAIL])
@@ -385,7 +419,7 @@ def _what_is_unwell(report: PatchReport) -> str:
         return _sentence(lost)
     if report.watch is not None and report.watch.result in {"broken", "degraded"}:
         return report.watch.reason
-    excused = {probe.name for probe in report.probes if probe.stage == "before" and not probe.healthy}
+    excused = health.excused_by(report)
     failing = [probe for probe in report.probes if probe.stage == "after" and not probe.healthy]
     return " ".join(f"The probe {probe.name} failed. {probe.reason}" for probe in failing if probe.name not in excused)
 
@@ -409,6 +443,6 @@ def _sentence(changes: list[ServiceChange]) -> str:
 def _reason(code: str, detail: str = "", names: Iterable[str] = ()) -> VerdictReason:
     if code not in CODES:
         code, detail = Outcome.UNKNOWN, f"The outcome is '{code}'. {detail}"
-    return VerdictReason(
-        code=str(code), names=list(dict.fromkeys(names))[:MAX_NAMES], detail=detail[:MAX_DETAIL].strip()
-    )
+    # The reason of a failed rollback has the commands that bring the guest back, and none may be cut.
+    kept = detail if code == Outcome.ROLLBACK_FAILED else detail[:MAX_DETAIL]
+    return VerdictReason(code=str(code), names=list(dict.fromkeys(names))[:MAX_NAMES], detail=kept.strip())

@@ -35,7 +35,7 @@ class StepEnd(StrEnum):
     NO_NETWORK = "no_network"
     #: The node lacks quorum, its API or a storage of the guest does not answer, or HA would not carry out a rollback.
     NODE_NOT_READY = "node_not_ready"
-    #: The storage lacks room for the update or for a rollback, which no waiting mends.
+    #: There is no room for the update or for a rollback, or a required snapshot is impossible; waiting mends neither.
     NO_WAY_BACK = "no_way_back"
     #: Another process in the target held the lock of the package manager, such as unattended-upgrades.
     PACKAGES_LOCKED = "packages_locked"
@@ -49,6 +49,8 @@ class StepEnd(StrEnum):
     # The target was changed, and is broken.
     #: The health check, a probe or a hook that must succeed has failed.
     UNHEALTHY = "unhealthy"
+    #: The job found the guest unhealthy, and could not roll it back since it had moved to another node by then.
+    BROKEN_AND_MOVED = "broken_and_moved"
     #: The guest ran before its reboot, and Proxmox VE cannot start it.
     DID_NOT_START = "did_not_start"
     #: The virtual machine was started, and neither its guest agent nor its network shows that it has booted.
@@ -65,6 +67,8 @@ class StepEnd(StrEnum):
     # The target was changed, and its health is in doubt.
     #: The node lost sight of the guest before it had checked it: the guest moved, or Proxmox VE did not answer.
     OUT_OF_SIGHT = "out_of_sight"
+    #: A probe fails so soon after the reboot that its service may still be starting.
+    STILL_STARTING = "still_starting"
     #: The virtual machine serves after its reboot, but its guest agent is silent, so it cannot be checked.
     AGENT_SILENT = "agent_silent"
     #: Any other failure. The outcome and the report of the order say how much is known.
@@ -141,6 +145,7 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.FAILED_UNCHANGED: Row(Change.NOTHING, Next.FAIL),
     # Only firm evidence rolls back, since a rollback discards what the guest has written since its snapshot.
     StepEnd.UNHEALTHY: Row(Change.BROKEN, Next.ROLL_BACK),
+    StepEnd.BROKEN_AND_MOVED: Row(Change.BROKEN, Next.ROLL_BACK),
     StepEnd.DID_NOT_START: Row(Change.BROKEN, Next.ROLL_BACK),
     StepEnd.DID_NOT_BOOT: Row(Change.BROKEN, Next.ROLL_BACK),
     # A repair in place discards nothing, so the job tries that first. All three hold the package back.
@@ -149,6 +154,7 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.INSTALLATION_STOPPED_LATE: Row(Change.HALF_INSTALLED, Next.FAIL),
     # Doubt never rolls back. The snapshot is kept, and the report asks for a person.
     StepEnd.OUT_OF_SIGHT: Row(Change.IN_DOUBT, Next.CHECK),
+    StepEnd.STILL_STARTING: Row(Change.IN_DOUBT, Next.CHECK),
     StepEnd.AGENT_SILENT: Row(Change.IN_DOUBT, Next.FAIL),
     StepEnd.FAILED: Row(Change.IN_DOUBT, Next.FAIL),
     # The guest works again, but its updates have failed.
@@ -174,3 +180,8 @@ def follows(end: StepEnd) -> Next:
 def changed_nothing(end: StepEnd) -> bool:
     """Return whether a step has left its target as it found it, so that it needs neither a check nor its snapshot."""
     return TABLE[end].change is Change.NOTHING
+
+
+def was_prevented(end: StepEnd) -> bool:
+    """Return whether circumstances kept a step from its work, which says nothing against its target or its updates."""
+    return changed_nothing(end) and follows(end) not in {Next.GO_ON, Next.FAIL}

@@ -56,7 +56,7 @@ def _final(view: FleetView, order: StoredOrder, own: TargetVerdict) -> TargetVer
     target = (
         rollout_store.target_of_patch(view.tx, order.parent_id, order.target, order.id) if order.parent_id else None
     )
-    return rollout_verdict.of(target) if target and len(target.orders) > 1 else own
+    return rollout_verdict.of(target) if target and len(target.orders.ids()) > 1 else own
 
 
 def release_readiness(view: FleetView, args: Filter) -> ToolResult:

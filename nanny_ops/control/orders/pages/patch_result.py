@@ -39,7 +39,7 @@ class PatchResult:
 def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now: datetime) -> PatchResult:
     """Return the result of a patch. In a rollout its verdict includes the reboot and the checks after that."""
     target = rollout_store.target_of_patch(tx, order.parent_id, order.target, order.id) if order.parent_id else None
-    later = {step: key for step, key in target.orders.items() if step != "patch"} if target else {}
+    later = {step: key for step, key in target.orders.to_stored().items() if step != "patch"} if target else {}
     verdict = rollout_verdict.of(target) if target and later else patch.verdict
     if target and patch.finished_at and target.state in {"pending", "running"} and target.step in _DOING:
         return PatchResult(verdict, "busy", [_DOING[target.step], target.reason], later, "")
@@ -60,7 +60,7 @@ def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now:
 
 def _success(patch: PatchOperation, target: Target | None) -> tuple[str, list[str]]:
     watch = patch.report.watch if patch.report else None
-    rebooted = ["It was rebooted."] if target and "reboot" in target.orders else []
+    rebooted = ["It was rebooted."] if target and target.orders.reboot else []
     if watch and watch.result == "healthy":
         return "ok", [HEALTHY, *rebooted]
     return ("ok", rebooted) if rebooted or (patch.report and patch.report.probes) else ("plain", [UNCHECKED])

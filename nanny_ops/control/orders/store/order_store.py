@@ -1,7 +1,7 @@
 """Orders of every kind, in the table ``operations``."""
 
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cache
 from typing import Any, TypeVar, get_args
@@ -61,6 +61,10 @@ class CommonSpec:
     name: str = ""
     node: str = ""
     estimate_seconds: int = 0
+    #: How many orders of its parent for the same step have changed nothing before it.
+    attempt: int = 0
+    #: Whether it checks or rolls back a guest that may be broken, so that its parent lets it begin at any time.
+    is_urgent: bool = False
 
 
 @dataclass(frozen=True)
@@ -128,6 +132,15 @@ class StoredOrder:
     def request_as(self, record: type[T]) -> T:
         """Return the request as a record."""
         return msgspec.convert(self.request, record)
+
+    def with_request(self, changed: object) -> "StoredOrder":
+        """Return a draft whose request has the fields of a record; change one as in ``replace(spec, mode="dry-run")``.
+
+        Only the fields that differ are written, so the request keeps those that the record does not have.
+        """
+        before = self.request_as(type(changed))
+        differing = {name: value for name, value in vars(changed).items() if value != getattr(before, name)}
+        return replace(self, request=self.request | msgspec.to_builtins(differing))
 
     def result_as(self, record: type[T]) -> T:
         """Return the result as a record, which has only defaults while there is no result."""

@@ -16,8 +16,10 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import suspect_ranking
+from nanny_ops.control.patching.failure.boot_suspects import BOOT
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Search
 from nanny_ops.control.patching.failure.target_damage import Damage
@@ -25,6 +27,7 @@ from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.store import failure_history_store, package_store, patch_store
 from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import INSTALLATION, PatchReport, restored
@@ -158,6 +161,8 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
     stored = of(status)
     if verdict.level in {"pending", "skipped"} or patch.created_at < stored.placed_at:
         return
+    if verdict.level not in PASSED and step_end.was_prevented(patch_verdict.end_of(tx, patch)):
+        return  # that says nothing against the target
     if patch_upgrade.is_upgrade(patch) and not (verdict.level in DOWN or verdict.changed):
         return  # the guest is as it was, and its patches go on
     if stored.order_id == patch.id and stored.search.tries and verdict.level not in DOWN:
@@ -230,6 +235,8 @@ def _after(
         ranking = rank(tx, patch, search.within(changes), looks)
     reports = _reports(tx, patch, looks)
     lost = sorted({change.name for one in reports for change in one.losses()})
+    if ranking.why == BOOT:  # no check could list its losses, and a second failed start is the same failure
+        lost = [BOOT]
     if old.in_a_row and set(lost) & set(old.lost):
         earlier = {(change.name, change.version) for change in changes_of(tx, old.order_id)}
         if earlier.intersection(ranking.likeliest):  # what is suspected now explains the earlier failure too
@@ -274,7 +281,7 @@ def _pending(tx: Tx, patch: StoredOrder) -> set[str]:
 
 def _name(tx: Tx, patch: StoredOrder, place: Place) -> str:
     guest = proxmox_store.known_guest(tx, place[0], patch.vmid) if patch.vmid else None
-    return guest.name if guest else patch.request.get("name") or patch.target
+    return guest.name if guest else patch.spec.name or patch.target
 
 
 def _put(tx: Tx, status: Upkeep, history: FailureHistory | None) -> None:

@@ -1,7 +1,6 @@
 """A target that a patch has left in need of repair: how a dry run can show that it is healthy again."""
 
-from dataclasses import asdict
-from typing import Any
+import msgspec
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
@@ -16,7 +15,7 @@ from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_report import restored
-from nanny_ops.protocol.probe import MAX_PROBES, STATELESS
+from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import PASSED
 
@@ -28,11 +27,11 @@ def left_out(history: FailureHistory) -> str:
     return f"It is left out, since it has needed attention since {history.broken_at:%Y-%m-%d}."
 
 
-def probes(tx: Tx, damage: Damage, policy: PatchTerms, machine: Candidate) -> list[dict[str, Any]] | None:
+def probes(tx: Tx, damage: Damage, policy: PatchTerms, machine: Candidate) -> list[Probe] | None:
     """Return the probes that a target has to pass; None if none can show that its damage is repaired."""
     if not (damage.is_visible or _was_rolled_back(tx, damage, machine)):
         return None
-    found = [*damage.probes, *(asdict(probe) for probe in policy.probes if probe.kind in STATELESS)]
+    found = msgspec.convert(damage.probes, list[Probe]) + [probe for probe in policy.probes if probe.kind in STATELESS]
     can_probe = machine.agent is not None and DRY_RUN_PROBES in machine.agent.features
     return found[:MAX_PROBES] if can_probe or not found else None
 

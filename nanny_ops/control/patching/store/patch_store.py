@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import asdict
 from typing import Any
 
-from sqlalchemy import insert, select
+from sqlalchemy import insert, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations, package_changes, patch_reports
@@ -41,6 +41,11 @@ def add_report(tx: Tx, order: StoredOrder, body: dict[str, Any], baseline: str =
         body = body | {BASELINE: baseline}
     row = {"operation_id": order.id, "team_id": order.team_id, "body": body}
     tx.connection.execute(insert(patch_reports), row)
+
+
+def replace_report(tx: Tx, order_id: str, body: dict[str, Any]) -> None:
+    """Write the report of an order anew, with what has been learnt since its result."""
+    tx.connection.execute(update(patch_reports).where(patch_reports.c.operation_id == order_id).values(body=body))
 
 
 def report_of(tx: Tx, order_id: str) -> dict[str, Any] | None:

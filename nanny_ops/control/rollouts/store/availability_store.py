@@ -14,7 +14,7 @@ from nanny_ops.control.db.tables.proxmox import clusters, guests, nodes, reporte
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary, cached_summaries
-from nanny_ops.control.rollouts.store.rollout_store import IS_OPEN, TARGETS, Target
+from nanny_ops.control.rollouts.store.rollout_store import IS_OPEN, TARGETS, Target, to_target
 from nanny_ops.protocol.operation import OPEN
 
 #: Stands for the kind of an upgrade that has failed, and waits for a repair.
@@ -171,4 +171,4 @@ def rollouts_waiting_near(tx: Tx, team_id: str, agent_id: str) -> list[str]:
 
 def busy_in_rollouts(tx: Tx, team_id: str) -> list[Target]:
     """Return the targets of unfinished rollouts that have an open order, await their probes or have failed."""
-    return list(starmap(Target, tx.connection.execute(_UNSETTLED, {"team": team_id}).all()))
+    return list(map(to_target, tx.connection.execute(_UNSETTLED, {"team": team_id}).all()))

@@ -4,7 +4,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, fields
 from datetime import datetime
-from itertools import starmap
 from typing import Any, Literal
 
 import msgspec
@@ -14,18 +13,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import has_prefix, total_of
+from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
 from nanny_ops.protocol.rollout import FINAL_STATES, RolloutState, TargetState, TargetStep
 from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 
-#: The key of its recheck among the orders of a target.
-RECHECK = "recheck"
-#: What the keys of the orders of its failed patch begin with, once the search on clones has taken a target over.
-FIRST = "first_"
-FIRST_PATCH = f"{FIRST}patch"
-#: The key of the patch that has followed that search, once it is ordered again, after a lock or by a retry.
-SECOND_PATCH = "second_patch"
-#: ``no_window``: it waits, and no further window is planned.
-ReasonCode = Literal["no_window"]
+#: ``no_window``: it waits, and no further window is planned. ``failures``: these have halted it, and no person.
+ReasonCode = Literal["no_window", "failures"]
 
 
 class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
@@ -78,7 +71,7 @@ class Progress:
 
 @dataclass
 class Target:
-    """A target of a rollout; ``scope`` and ``target`` as in ``Upkeep``, ``orders`` has the last order of each step."""
+    """A target of a rollout; ``scope`` is its cluster or standalone host, and ``target`` such as ``lxc:101``."""
 
     operation_id: str
     position: int
@@ -94,7 +87,7 @@ class Target:
     step: TargetStep = "patch"
     outcome: str | None = None
     reason: str = ""
-    orders: dict[str, str] = field(default_factory=dict)
+    orders: TargetOrders = NO_ORDERS
     waiting_since: datetime | None = None
     #: Read it with ``rollouts.verdict.of``.
     verdict: dict[str, Any] | None = None
@@ -106,10 +99,16 @@ class Target:
         """Return scope and target."""
         return self.scope, self.target
 
+    @property
+    def order_id(self) -> str:
+        """Return the last order of its present step; empty if that has had none."""
+        return self.orders.of_step(self.step)
+
 
 #: Built once, since every step uses them.
 ROLLOUTS = select(*(rollouts.c[column.name] for column in fields(Progress)))
 TARGETS = select(*(rollout_targets.c[column.name] for column in fields(Target)))
+_ORDERS = [column.name for column in fields(Target)].index("orders")
 IS_OPEN = rollouts.c.state.not_in(FINAL_STATES)
 _IS_ROLLOUT = rollouts.c.operation_id == bindparam("rollout")
 _IN_ROLLOUT = rollout_targets.c.operation_id == bindparam("rollout")
@@ -143,6 +142,17 @@ def _from_row(row: Sequence[Any]) -> Progress:
     progress = Progress(*row)
     progress.rings = msgspec.convert(progress.rings, list[RingProgress])
     return progress
+
+
+def to_target(row: Sequence[Any]) -> Target:
+    """Return a row of :data:`TARGETS` as a record."""
+    target = Target(*row)
+    target.orders = TargetOrders.from_stored(row[_ORDERS])
+    return target
+
+
+def _to_columns(target: Target) -> dict[str, Any]:
+    return vars(target) | {"orders": target.orders.to_stored()}
 
 
 def add(tx: Tx, progress: Progress) -> None:
@@ -190,14 +200,14 @@ def put_plan(
     """Replace a rollout's targets, each given with its plan, and the list of those that were left out."""
     tx.connection.execute(_SAVE, {"rollout": rollout_id, "skipped": skipped})
     tx.connection.execute(delete(rollout_targets).where(_IN_ROLLOUT), {"rollout": rollout_id})
-    rows = [{**vars(target), "operation_id": rollout_id, "plan": plan} for target, plan in planned]
+    rows = [{**_to_columns(target), "operation_id": rollout_id, "plan": plan} for target, plan in planned]
     tx.connection.execute(insert(rollout_targets), rows)
 
 
 def get_plan(tx: Tx, rollout_id: str) -> tuple[list[tuple[Target, dict[str, Any]]], list[dict[str, Any]]]:
     """Return what :func:`put_plan` wrote, with the current state of the targets."""
     query = TARGETS.add_columns(rollout_targets.c.plan).where(_IN_ROLLOUT).order_by(rollout_targets.c.position)
-    planned = [(Target(*row[:-1]), row.plan) for row in tx.connection.execute(query, {"rollout": rollout_id})]
+    planned = [(to_target(row[:-1]), row.plan) for row in tx.connection.execute(query, {"rollout": rollout_id})]
     return planned, tx.connection.execute(
         select(rollouts.c.skipped).where(_IS_ROLLOUT), {"rollout": rollout_id}
     ).scalar_one()
@@ -206,7 +216,7 @@ def get_plan(tx: Tx, rollout_id: str) -> tuple[list[tuple[Target, dict[str, Any]
 def names_in_plan(tx: Tx, rollout_id: str) -> tuple[list[Target], list[dict[str, Any]]]:
     """Return a rollout's targets and those that it has left out; nothing if retention has deleted it."""
     rows = tx.connection.execute(TARGETS.where(_IN_ROLLOUT), {"rollout": rollout_id})
-    targets = list(starmap(Target, rows))
+    targets = list(map(to_target, rows))
     return targets, tx.connection.execute(
         select(rollouts.c.skipped).where(_IS_ROLLOUT), {"rollout": rollout_id}
     ).scalar() or []
@@ -222,12 +232,13 @@ def plan_of(tx: Tx, target: Target) -> dict[str, Any]:
 def in_state(tx: Tx, progress: Progress, state: TargetState) -> list[Target]:
     """Return the targets of the current ring that have a state, in order."""
     values = {"rollout": progress.operation_id, "ring": progress.ring, "state": state}
-    return list(starmap(Target, tx.connection.execute(_IN_STATE, values).all()))
+    return list(map(to_target, tx.connection.execute(_IN_STATE, values).all()))
 
 
 def save_target(tx: Tx, target: Target) -> None:
     """Write the state of a target."""
-    values = {name: getattr(target, name) for name in _MUTABLE_COLUMNS}
+    columns = _to_columns(target)
+    values = {name: columns[name] for name in _MUTABLE_COLUMNS}
     tx.connection.execute(_SAVE_TARGET, {**values, "rollout": target.operation_id, "number": target.position})
 
 
@@ -241,7 +252,7 @@ def pending_with_orders(tx: Tx, rollout_id: str, last_ring: int) -> list[Target]
     """Return the pending targets up to a ring that have had an order."""
     query = TARGETS.where(_IN_ROLLOUT, rollout_targets.c.state == "pending", rollout_targets.c.ring <= last_ring)
     rows = tx.connection.execute(query, {"rollout": rollout_id}).all()
-    return [Target(*row) for row in rows if row.orders]
+    return [to_target(row) for row in rows if row.orders]
 
 
 def changed_and_passed(tx: Tx, rollout_id: str) -> list[Target]:
@@ -249,33 +260,28 @@ def changed_and_passed(tx: Tx, rollout_id: str) -> list[Target]:
     verdict = rollout_targets.c.verdict
     query = TARGETS.where(_IN_ROLLOUT, verdict["level"].as_string().in_(PASSED), verdict["changed"].as_boolean())
     rows = tx.connection.execute(query.order_by(rollout_targets.c.position), {"rollout": rollout_id})
-    return list(starmap(Target, rows))
+    return list(map(to_target, rows))
 
 
 def in_recheck(tx: Tx, rollout_id: str) -> list[Target]:
     """Return the targets whose recheck is not yet part of their verdict."""
     columns = rollout_targets.c
     query = TARGETS.where(_IN_ROLLOUT, columns.state.not_in(("pending", "running")), columns.waiting_since.is_not(None))
-    query = query.where(columns.orders[RECHECK].as_string().is_not(None))
-    return list(starmap(Target, tx.connection.execute(query, {"rollout": rollout_id})))
-
-
-def first_orders(target: Target) -> dict[str, str]:
-    """Return the orders with which a target had failed before its search on clones, under their former keys."""
-    return {key.removeprefix(FIRST): value for key, value in target.orders.items() if key.startswith(FIRST)}
+    query = query.where(columns.orders["recheck"].as_string().is_not(None))
+    return list(map(to_target, tx.connection.execute(query, {"rollout": rollout_id})))
 
 
 def target_of_patch(tx: Tx, rollout_id: str, target: str, order_id: str) -> Target | None:
     """Return the target of a rollout whose last patch is this order; ``target`` is as in the order."""
     found = target_of_order(tx, rollout_id, target, order_id)
-    return found if found and found.orders.get("patch") == order_id else None
+    return found if found and found.orders.patch == order_id else None
 
 
 def target_of_order(tx: Tx, rollout_id: str, target: str, order_id: str) -> Target | None:
     """Return the target of a rollout that has this order for any of its steps; ``target`` is as in the order."""
     chosen = (rollout_targets.c.operation_id == rollout_id) & rollout_targets.c.target.startswith(target)
-    found = starmap(Target, tx.connection.execute(TARGETS.where(chosen)))
-    return next((one for one in found if order_id in one.orders.values()), None)
+    found = map(to_target, tx.connection.execute(TARGETS.where(chosen)))
+    return next((one for one in found if order_id in one.orders.ids()), None)
 
 
 def target_page(
@@ -288,7 +294,7 @@ def target_page(
     if ring is not None:
         chosen &= rollout_targets.c.ring == ring
     query = TARGETS.where(chosen).order_by(rollout_targets.c.position).limit(limit).offset(offset)
-    found = list(starmap(Target, tx.connection.execute(query)))
+    found = list(map(to_target, tx.connection.execute(query)))
     return found, total_of(tx, rollout_targets, chosen, len(found), limit, offset)
 
 
@@ -323,7 +329,7 @@ def is_busy(tx: Tx, scope: str) -> bool:
 
 def has_unseen_failure(tx: Tx, progress: Progress, *, by_verdict: bool) -> bool:
     """Return whether an order has failed since the rollout's last step."""
-    ids = [target.orders[target.step] for target in in_state(tx, progress, "running")]
+    ids = [target.order_id for target in in_state(tx, progress, "running")]
     query = select(operations.c.status, operations.c.verdict["level"].as_string()).where(operations.c.id.in_(ids))
     rows = tx.connection.execute(query).all()
     return any(status == "failed" or (by_verdict and level in DOWN) for status, level in rows)

@@ -1,8 +1,6 @@
 """A guest that is locked by its backup holds nobody up, and fails nothing."""
 
 from dataclasses import replace
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -11,6 +9,7 @@ from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import lock
 from nanny_ops.errors import GuestLocked
 from nanny_ops.machine.proxmox import power
+from nanny_ops.protocol.logic import order_end
 from nanny_ops.protocol.patch import ResultMetadata
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
@@ -118,7 +117,4 @@ def test_the_lock_is_recognised_in_each_sentence_of_the_present_agent() -> None:
         power.ready(locked, guest)
     refusal = refused(500, "CT is locked (backup)")
     for reason in (power.busy(locked, guest), power.busy(dumping, guest), reboot.value.message, refusal.message):
-        order: Any = SimpleNamespace(outcome="blocked", reason=reason)
-        found = lock.met_by(order)
-        assert found is not None, reason
-        assert found.lock == "backup"
+        assert order_end.lock_met("blocked", reason) == "backup", reason

@@ -3,7 +3,9 @@
 import pytest
 
 from nanny_ops.control.fleet.store import storage_store
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.probe import Probe
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.patching.test_backup_storage import storage
 from tests.unit.control.rollouts.site import GUESTS
@@ -86,8 +88,8 @@ def test_a_service_must_come_back_after_the_reboot(sim: SimulatedFleet, restarts
     sim.machines["db"].healthy = False
     sim.run()
     assert {name: target.state for name, target in sim.targets(key).items()} == {"db": state, "mail": "succeeded"}
-    probes = [job.order.request["probes"][1:] for job in sim.jobs if job.kind == "dry-run"]
-    assert probes == [[{"kind": "unit", "unit": "app.service"}]] * (3 if restarts else 0)
+    probes = [job.order.request_as(PatchSpec).probes[1:] for job in sim.jobs if job.kind == "dry-run"]
+    assert probes == [[Probe(kind="unit", unit="app.service")]] * (3 if restarts else 0)
 
 
 @pytest.mark.parametrize(

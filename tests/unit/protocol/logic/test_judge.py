@@ -111,6 +111,10 @@ def test_a_broken_clone_names_cause_and_suspect_and_has_changed_nothing() -> Non
     ]
 
 
+def test_a_lock_that_is_left_makes_a_good_patch_a_warning() -> None:
+    assert codes(patch=order(lock_left="Run 'pct unlock 101'.")) == ["lock_left"]
+
+
 def test_a_clone_that_is_left_makes_a_good_patch_a_warning() -> None:
     assert codes(patch=order(rehearsal=Rehearsal(result="passed", left="It is locked."))) == ["clone_left"]
     assert codes(patch=order(rehearsal=Rehearsal(result="passed", unproven=["sync.service"]))) == []

@@ -1,0 +1,131 @@
+"""Name how the order of a target's step has ended. This only reads; ``follow_up`` acts on the name.
+
+Most ends are those that the order has by itself. A health check needs the target too: the same failing probe means
+"unhealthy" after a reboot, and "the rollback has failed" after a rollback.
+"""
+
+from dataclasses import dataclass
+
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.rollouts import verification
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.logic import health, step_end
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.text.clock import SECOND
+
+
+@dataclass(frozen=True)
+class Ending:
+    """The end of a step, with the outcome and the reason that its target gets if it ends there too."""
+
+    end: StepEnd
+    outcome: str | None
+    reason: str
+
+
+def of(run: Run, target: Target, order: StoredOrder) -> Ending:
+    """Return how the order of a target's present step has ended."""
+    own = Ending(patch_verdict.end_of(run.tx, order), order.outcome, order.reason)
+    if own.end is StepEnd.NOT_FETCHED and _was_held_up(run, order):
+        return Ending(StepEnd.OUT_OF_TIME, order.outcome, order.reason)
+    if own.end in {StepEnd.CANCELLED, StepEnd.NOT_FETCHED}:
+        return own
+    if target.step == "patch" and order.outcome in run.ring.accept and order.id != target.orders.check:
+        return Ending(StepEnd.DONE, order.outcome, order.reason)
+    if own.end is StepEnd.AGENT_SILENT:  # the reboot itself may have succeeded
+        return Ending(own.end, Outcome.NO_GUEST_AGENT, order.reason)
+    if order.kind == "rollback":
+        return _of_rollback(run, target, order, own)
+    if target.step == "probe":
+        return _of_check(run, target, order, own)
+    return own
+
+
+def cause_of_rollback(run: Run, target: Target) -> str:
+    """Return the sentence that says why a guest is rolled back."""
+    found = order_store.find(run.tx, target.orders.failed_check)
+    if found is None:
+        return ""
+    if found.kind == "reboot":
+        return f"It did not come back from its reboot: {found.reason}"
+    report = verification.report_of(run, found.id)
+    when = "the reboot" if target.orders.reboot else "the patch"
+    return f"Not healthy after {when}: {_complaint(run, target, report)}".strip()
+
+
+def _was_held_up(run: Run, order: StoredOrder) -> bool:
+    """Return whether an order has expired through no fault of its agent: by the window, or since it had to wait."""
+    was_cut_short = order.expires_at - order.created_at < run.request.wait_seconds * SECOND
+    return was_cut_short or order.asked_at is not None
+
+
+def _of_rollback(run: Run, target: Target, order: StoredOrder, own: Ending) -> Ending:
+    if own.end is StepEnd.FAILED:  # it was refused, so the guest is as broken as before
+        return Ending(own.end, Outcome.UNHEALTHY, f"{cause_of_rollback(run, target)} {order.reason}")
+    if own.end is StepEnd.ROLLBACK_FAILED:
+        return Ending(own.end, Outcome.ROLLBACK_FAILED, f"{cause_of_rollback(run, target)} {order.reason}")
+    return own
+
+
+def _of_check(run: Run, target: Target, order: StoredOrder, own: Ending) -> Ending:
+    """Judge a health check by what it saw. It is also a dry run, but a mirror that is down does not matter here."""
+    report = verification.report_of(run, order.id)
+    has_looked = report.watch is not None or bool(report.probes)
+    if own.end is StepEnd.OUT_OF_SIGHT or (step_end.was_prevented(own.end) and not has_looked):
+        return own
+    if target.orders.rollback:
+        return _after_rollback(run, target, order, report, has_looked=has_looked)
+    return _after_change(run, target, order, report, has_looked=has_looked)
+
+
+def _needs_no_probe(check: StoredOrder) -> bool:
+    """Return whether a check without probes has shown all that it could: that programs run in the guest."""
+    return check.outcome in {*GOOD, Outcome.PARTIAL} and not check.request_as(PatchSpec).probes
+
+
+def _after_rollback(run: Run, target: Target, order: StoredOrder, report: PatchReport, *, has_looked: bool) -> Ending:
+    """Return the end of the check after a rollback, which must have seen the guest healthy."""
+    lacks_comparison = bool(order.request_as(PatchSpec).verifies) and report.watch is None
+    if lacks_comparison or not (has_looked or _needs_no_probe(order)):
+        found = health.Health("unknown", order.reason)
+    else:
+        excused = health.excused_by(verification.report_of(run, target.orders.patch))
+        found = health.compare(report.probes, excused, report.service_changes, report.watch)
+    reason = f"{found.after_rollback(verification.snapshot_of(run, target))} {cause_of_rollback(run, target)}"
+    if found.is_acceptable:
+        return Ending(StepEnd.ROLLED_BACK, Outcome.ROLLED_BACK, reason)
+    return Ending(StepEnd.ROLLBACK_FAILED, Outcome.ROLLBACK_FAILED, reason)
+
+
+def _after_change(run: Run, target: Target, order: StoredOrder, report: PatchReport, *, has_looked: bool) -> Ending:
+    """Return the end of the check after a reboot or the bake time.
+
+    Weak evidence against a service is no failure of the step. It goes into the verdict, which may still halt the ring.
+    """
+    complaint = _complaint(run, target, report)
+    if report.watch is not None and report.watch.result == "broken":
+        return Ending(StepEnd.UNHEALTHY, Outcome.UNHEALTHY, complaint)
+    if not complaint and (has_looked or _needs_no_probe(order)):
+        return Ending(StepEnd.DONE, target.outcome, "")
+    reason = complaint or f"No probe ran. {order.reason}".strip()
+    if order.created_at < verification.ended_at(run, target.orders.reboot) + verification.STARTUP:
+        return Ending(StepEnd.STILL_STARTING, Outcome.UNHEALTHY, reason)
+    # A probe has no baseline but "it passed", and may depend on other machines: too little for a rollback this late.
+    return Ending(StepEnd.FAILED, Outcome.UNHEALTHY, reason)
+
+
+def _complaint(run: Run, target: Target, check: PatchReport) -> str:
+    """Return the firm evidence of a check: broken services, or the first probe that fails since the patch."""
+    excused = health.excused_by(verification.report_of(run, target.orders.patch))
+    if check.watch is not None:
+        if check.watch.result == "broken":
+            return check.watch.reason
+        excused.add(health.SERVICES)
+    failing = health.newly_failing(check.probes, excused)
+    return f"The probe {failing[0].name} fails. {failing[0].reason}".strip() if failing else ""

@@ -1,0 +1,205 @@
+"""Do what the table in ``protocol/logic/step_end.py`` says when the order of a target's step has ended."""
+
+from dataclasses import replace
+from typing import assert_never
+
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import kernel
+from nanny_ops.control.patching.failure import boot_failure
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts import (
+    backup_check,
+    clone_search,
+    ending,
+    lock,
+    next_order,
+    retry,
+    transition,
+    verification,
+    version_limit,
+    window,
+)
+from nanny_ops.control.rollouts.ending import Ending
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.step_end import Next, StepEnd
+from nanny_ops.protocol.operation import GOOD, Outcome
+
+
+def apply(run: Run, target: Target, order: StoredOrder) -> None:
+    """Take a target on from an order that has ended."""
+    ended = ending.of(run, target, order)
+    target.node = order.spec.node or target.node  # a waiting order follows its guest
+    if not _has_only_prepared(run, target, order, ended):
+        _follow_table(run, target, order, ended)
+
+
+def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
+    match follows := step_end.follows(ended.end):
+        case Next.GO_ON:
+            _go_on(run, target, order, ended)
+        case Next.REPEAT:
+            transition.wait(run, target, "")
+        case Next.AWAIT_LOCK if target.step != "probe":
+            transition.await_lock(run, target, lock.met_by(order))
+        case Next.FOLLOW | Next.RETRY | Next.AWAIT_LOCK:
+            _try_again(run, target, order, ended)
+        case Next.CHECK:
+            _check(run, target, order, ended)
+        case Next.ROLL_BACK:
+            _roll_back(run, target, order, ended)
+        case Next.SKIP:
+            transition.end(run, target, "skipped", ended.outcome, ended.reason)
+        case Next.MISS:
+            transition.give_up(run, target, ended.outcome or Outcome.BLOCKED, ended.reason)
+        case Next.FAIL:
+            _fail(run, target, order, ended)
+        case _:
+            assert_never(follows)
+
+
+def _has_only_prepared(run: Run, target: Target, order: StoredOrder, ended: Ending) -> bool:
+    """Go on from a dry run that has prepared the patch, and return True; False for any other order.
+
+    That is a try on a clone, or the check before the patch. A failure of theirs is none of the target.
+    """
+    if target.step != "patch" or ended.end in {StepEnd.CANCELLED, StepEnd.OUT_OF_TIME, StepEnd.NOT_FETCHED}:
+        return False
+    if order.request_as(PatchSpec).clone_only:
+        clone_search.record(run, target, order)
+        transition.wait(run, target, "")
+        return True
+    if order.id != target.orders.check or step_end.was_prevented(ended.end):
+        return False
+    # Without updates the patch would only make a backup, which nothing but a reboot needs.
+    is_needless = order.outcome == Outcome.NOTHING_TO_DO and backup_check.applies(run, target, order)
+    if is_needless and not _needs_reboot(run, order):
+        transition.end(run, target, "succeeded", order.outcome, order.reason)
+    else:
+        transition.wait(run, target, "")  # if the check has failed, the patch will say why
+    return True
+
+
+def _go_on(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
+    if target.step == "patch":
+        _after_patch(run, target, order)
+    elif target.step == "reboot":
+        transition.go_to(run, target, target, "probe")
+    else:
+        transition.end(run, target, "succeeded", ended.outcome, "")
+
+
+def _after_patch(run: Run, target: Target, patch: StoredOrder) -> None:
+    """Reboot a patched target by the rollout's rule, or end it."""
+    version_limit.record(run, target, patch)
+    patched = replace(target, outcome=patch.outcome)
+    report = verification.report_of(run, patch.id)
+    reason = patch.reason
+    if _needs_reboot(run, patch):
+        if futile := _why_reboot_is_futile(run, patch):
+            transition.end(run, target, "missed", Outcome.PARTIAL, futile)
+            return
+        if not (report.watch and report.watch.jobs):
+            transition.go_to(run, target, patched, "reboot")
+            return
+        reason = f"Not rebooted, since a job is in progress: {', '.join(report.watch.jobs[:5])}."
+    elif run.request.reboot == "if-required" and _has_installed(patch) and report.reboot_required is None:
+        reason = "Not rebooted: the target does not report whether that is required."
+    if report.end == StepEnd.OUT_OF_SIGHT:
+        transition.go_to(run, target, patched, "probe")
+    else:
+        transition.end(run, target, "succeeded", patch.outcome, reason)
+
+
+def _has_installed(patch: StoredOrder) -> bool:
+    return patch.outcome in {*GOOD, Outcome.PARTIAL}
+
+
+def _needs_reboot(run: Run, patch: StoredOrder) -> bool:
+    if run.request.reboot == "never" or not _has_installed(patch):
+        return False
+    report = verification.report_of(run, patch.id)
+    if report.found == "stopped":  # it ran only for its patch, and its next start is as good as a reboot
+        return False
+    return run.request.reboot == "always" or bool(report.reboot_required)
+
+
+def _why_reboot_is_futile(run: Run, patch: StoredOrder) -> str:
+    """Return why a required reboot would only start the same old kernel again; empty if it would help."""
+    if run.request.reboot == "always":
+        return ""
+    return kernel.futile_reason(run.tx, patch, patch_store.report_of(run.tx, patch.id) or {})
+
+
+def _try_again(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
+    """Let a target wait for another attempt, which ``target.start`` orders when it is due; or give the step up."""
+    if step_end.follows(ended.end) is not Next.RETRY:
+        retry.ask_for_reading(run, target)
+    if retry.is_allowed(run, order) and _has_time(run, target, order):
+        transition.wait(run, target, f"It is tried again. {ended.reason}")
+    elif ended.end is StepEnd.NOT_RUNNING and target.step == "patch":
+        transition.end(run, target, "skipped", None, "It is stopped.")
+    elif ended.end is StepEnd.NOT_RUNNING and target.step == "reboot":  # its patch may be what has stopped it
+        transition.fail(run, target, Outcome.TARGET_STOPPED, ended.reason)
+    else:
+        attempts = order.spec.attempt + 1
+        tried = f"It was tried {attempts} times. " if attempts > 1 else ""
+        transition.give_up(run, target, Outcome.BLOCKED, tried + ended.reason)
+
+
+def _has_time(run: Run, target: Target, order: StoredOrder) -> bool:
+    """Return whether another attempt at a patch fits this window, so that the morning report has the true cause.
+
+    A later step is never given up for the window's sake: it waits for the next one.
+    """
+    if target.step != "patch":
+        return True
+    current, _ = window.current_and_next(run.tx, run.progress, run.now)
+    needed = retry.pause_after(run, order.spec.attempt) + next_order.needs(target)
+    return current is not None and run.now + needed < current.end
+
+
+def _check(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
+    """Have a guest checked on the node that has it now."""
+    if ended.end is StepEnd.STILL_STARTING:
+        transition.wait(run, target, ended.reason)
+        return
+    retry.ask_for_reading(run, target)
+    if ended.end is StepEnd.ROLLED_BACK_UNCHECKED:
+        # A patch that has rolled its guest back is both the evidence and the rollback.
+        orders = replace(target.orders, failed_check=target.orders.failed_check or order.id, rollback=order.id)
+        transition.go_to(run, target, replace(target, orders=orders), "probe", "Rolled back; its services are checked.")
+    elif target.step == "probe":
+        _try_again(run, target, order, ended)
+    elif target.step == "reboot":
+        transition.go_to(run, target, target, "probe")
+    elif order.outcome in GOOD:
+        _after_patch(run, target, order)
+    else:
+        _fail(run, target, order, ended)  # a check could not make a success of it
+
+
+def _roll_back(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
+    """Let the next order roll a broken guest back; ``next_order`` drafts it."""
+    if target.step == "patch" and ended.end is not StepEnd.BROKEN_AND_MOVED:
+        # Its job has read the same table, and had no snapshot or was not allowed to use it.
+        _fail(run, target, order, ended)
+        return
+    if target.step == "reboot" and (patch := order_store.find(run.tx, target.orders.patch)):
+        boot_failure.name_suspects(run.tx, patch)
+    if verification.may_roll_back(run, target):
+        found_broken = replace(target, orders=replace(target.orders, failed_check=order.id))
+        transition.go_to(run, target, found_broken, "probe", ended.reason)
+    else:
+        _fail(run, target, order, ended)
+
+
+def _fail(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
+    if order.kind == "rollback":
+        target.orders = replace(target.orders, rollback=order.id)
+    elif target.orders.rollback:
+        target.orders = replace(target.orders, rollback_check=order.id)
+    transition.fail(run, target, ended.outcome, ended.reason)

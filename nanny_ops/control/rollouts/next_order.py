@@ -1,0 +1,137 @@
+"""The next order of a rollout's target: what it is to do, how long it may take, and its placing."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders import lifecycle, order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import estimate
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.rollouts import backup_check, clone_search, lock, retry, transition, verification, version_limit
+from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+
+
+def needs(target: Target) -> timedelta:
+    """Return the time that a target's next step needs; a patch includes the reboot that it may require."""
+    seconds = {
+        "patch": target.patch_seconds + target.reboot_seconds,
+        "reboot": target.reboot_seconds,
+        "probe": min(target.patch_seconds, estimate.DEFAULT_PATCH["dry-run"]),
+    }
+    return timedelta(seconds=seconds[target.step])
+
+
+def order_needs(run: Run, target: Target) -> timedelta:
+    """Return the time that a target's next order needs, which may be a try on a clone."""
+    if clone_search.is_trying(run, target):
+        return max(needs(target), clone_search.TRY)
+    return needs(target)
+
+
+def place(run: Run, target: Target, machine: Candidate, latest: datetime) -> None:
+    """Place the order for a target's step, which may begin until ``latest``.
+
+    Raises Conflict, NoScriptForTarget, NotFound and ValidationFailed.
+    """
+    # A new order outdates the recheck of a target that an admin has had tried again.
+    orders = replace(target.orders, recheck="")
+    only_looks = target.step == "probe"
+    if target.step == "patch":
+        child, orders = _patch(run, target, machine, orders)
+        only_looks = child.id == orders.check
+    elif target.step == "reboot":
+        child = _draft(run, target, machine)
+    elif verification.is_rollback_due(target):
+        snapshot = verification.snapshot_of(run, target)
+        must_start = target.orders.failed_check == target.orders.reboot
+        child = rollout_order.draft_rollback(run.tx, machine, snapshot, run.order.created_by, run.now, start=must_start)
+    else:
+        child = _health_check(run, target, machine)
+    child = _with_limits(run, target, child, latest)
+    if only_looks:
+        lifecycle.create(run.tx, child)
+    else:
+        child = order_service.place_step(run.tx, child, "/".join(target.place), run.now)
+    placed = replace(
+        target,
+        state="running",
+        node=machine.node,
+        reason="",
+        orders=orders.with_step(target.step, child.id),
+        waiting_since=target.waiting_since if lock.is_waiting(target) else None,  # the order may meet the lock again
+        awaited_lock=None,
+    )
+    transition.change(run, target, placed)
+
+
+def _draft(run: Run, target: Target, machine: Candidate) -> StoredOrder:
+    return rollout_order.draft(run.tx, run.request, machine, target.step, run.order.created_by, run.now)
+
+
+def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -> tuple[StoredOrder, TargetOrders]:
+    """Return the patch of a target, or the dry run or the try on a clone that comes first; and its orders then."""
+    child = _draft(run, target, machine)
+    if _is_bound(run):
+        child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
+    if clone_search.is_open(run, target):
+        child = clone_search.next_order(run, target, machine, child)
+        if child.request_as(PatchSpec).clone_only:
+            return child, orders
+        return _with_images_and_reboot(run, target, machine, child), orders
+    if backup_check.applies(run, target, child) and not version_limit.was_checked(run, target):
+        child = child.with_request(replace(child.request_as(PatchSpec), mode="dry-run", protect="none"))
+        is_check = True
+    else:
+        child, is_check = version_limit.apply(run, target, machine, child)
+        child = _with_images_and_reboot(run, target, machine, child)
+    if second := clone_search.second_patch(run, target):
+        orders = replace(orders, second_patch=second.id)
+        if not is_check:
+            child = clone_search.in_place_of(second, child)
+    return child, replace(orders, check=child.id) if is_check else orders
+
+
+def _is_bound(run: Run) -> bool:
+    """Return whether the patches may install only what an approved or pinned plan has."""
+    request = run.request
+    if request.policy.mode != "apply" or request.policy.script_id:
+        return False
+    return bool(request.approvers or request.plan_hash)
+
+
+def _with_images_and_reboot(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
+    """Give a patch its images, and tell that of a guest that a reboot may follow.
+
+    A node is not told so, since its reboot may be left out as futile.
+    """
+    child = version_limit.with_images(run, target, child, is_bound=_is_bound(run))
+    if machine.guest is None:
+        return child
+    return child.with_request(replace(child.request_as(PatchSpec), reboot=run.request.reboot))
+
+
+def _health_check(run: Run, target: Target, machine: Candidate) -> StoredOrder:
+    child = _draft(run, target, machine)
+    spec = child.request_as(PatchSpec)
+    if verification.can_compare(run, target, machine):
+        return child.with_request(replace(spec, verifies=target.orders.patch))
+    return child.with_request(replace(spec, probes=[*spec.probes, *verification.unit_probes(run, target)]))
+
+
+def _with_limits(run: Run, target: Target, child: StoredOrder, latest: datetime) -> StoredOrder:
+    """Return an order with its parent, its expiry, its estimate and the number of its attempt."""
+    last = retry.last_attempt(run, target, target.orders.of_step(target.step))
+    spec = replace(
+        child.spec,
+        estimate_seconds=int(order_needs(run, target).total_seconds()),
+        attempt=last[0].spec.attempt + 1 if last else 0,
+        is_urgent=verification.is_urgent(run, target),
+    )
+    # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
+    expires_at = min(latest, run.now + timedelta(seconds=run.request.wait_seconds))
+    return replace(child.with_request(spec), parent_id=run.order.id, expires_at=expires_at)

@@ -1,0 +1,231 @@
+"""What a rollout does after each kind of end: it follows, tries again, checks or rolls back."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.protocol.patch_report import Protection, Watch
+from nanny_ops.protocol.text.clock import stamp
+from tests.fakes.simulated_fleet import Machine, SimulatedFleet
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.rollouts.site import BROKEN, GUESTS, HEALTHY, ONE_BY_ONE, WATCHED, codes, watch_all
+
+TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "halt_on": "verdict"}
+NO_NETWORK = ("script_failed", "no_network")
+MOVED = ("target_lost", "moved")
+
+
+@pytest.fixture
+def db(sim: SimulatedFleet) -> Machine:
+    """A healthy guest on pve1 whose patches get a snapshot."""
+    watch_all(sim)
+    machine = sim.machines["db"]
+    machine.protection = Protection(kind="snapshot", name="nanny-1", ours=True, made_at=stamp(sim.now))
+    machine.probed_after_rollback = HEALTHY
+    return machine
+
+
+def play(sim: SimulatedFleet, **more: Any) -> str:
+    key = sim.start(**TERMS | more)
+    sim.run()
+    return key
+
+
+def kinds(sim: SimulatedFleet) -> list[str]:
+    return [job.kind for job in sim.jobs if job.machine.name == "db"]
+
+
+def histories(sim: SimulatedFleet) -> list[failure_history.FailureHistory]:
+    return list(sim.database.read_now(lambda tx: failure_history.of_team(tx, TEAM)).values())
+
+
+@pytest.mark.parametrize("named", ["moved", ""], ids=["present agent", "earlier agent"])
+def test_a_guest_that_has_moved_is_patched_on_its_new_node(sim: SimulatedFleet, db: Machine, named: str) -> None:
+    db.prevented = {"apply": [("target_lost", named)]}
+    sim.later(100, lambda tx: sim.report("db", tx, node="pve3", reported_by="pve3"))
+    key = play(sim)
+    assert [job.order.agent_id for job in sim.jobs] == ["pve1", "pve3"]
+    assert sim.get(key).outcome == "ok"
+    assert sim.targets(key)["db"].node == "pve3"
+    assert histories(sim) == []
+
+
+@pytest.mark.parametrize("end", [NO_NETWORK, ("blocked", "node_not_ready"), ("target_stopped", "not_running")])
+def test_a_passing_fault_costs_no_budget(sim: SimulatedFleet, db: Machine, end: tuple[str, str]) -> None:
+    db.prevented = {"apply": [end, end]}
+    key = play(sim, select={})
+    assert sim.get(key).counts == {"succeeded": len(GUESTS)}
+    assert "halted" not in sim.events()
+
+
+def test_a_lasting_fault_is_missed_after_longer_and_longer_pauses(sim: SimulatedFleet, db: Machine) -> None:
+    db.prevented = {"apply": [NO_NETWORK] * 20}
+    key = play(sim, select={}, rings=ONE_BY_ONE)
+    jobs = [job for job in sim.jobs if job.machine is db]
+    assert len(jobs) == 5
+    assert jobs[4].start - jobs[3].end >= timedelta(minutes=8)
+    assert sim.get(key).counts == {"succeeded": len(GUESTS) - 1, "missed": 1}
+    assert sim.targets(key)["db"].verdict.changed is False
+    assert histories(sim) == []
+
+
+def test_a_retry_by_hand_has_all_attempts_again(sim: SimulatedFleet, db: Machine) -> None:
+    db.prevented = {"apply": [NO_NETWORK] * 7}
+    key = play(sim, select={}, rings=[{"names": ["db"]}])
+    assert sim.get(key).state == "halted"
+    sim.act(key, "retry")
+    sim.run()
+    assert sim.get(key).outcome == "ok"
+
+
+def test_a_reboot_follows_its_guest(sim: SimulatedFleet, db: Machine) -> None:
+    db.prevented = {"reboot": [MOVED]}
+    sim.later(100, lambda tx: sim.report("db", tx, node="pve3", reported_by="pve3"))
+    play(sim, reboot="always")
+    assert [job.order.agent_id for job in sim.jobs if job.kind == "reboot"] == ["pve1", "pve3"]
+
+
+@pytest.mark.parametrize(
+    ("outcome", "end"),
+    [("target_stopped", "did_not_start"), ("target_lost", "did_not_boot"), ("target_stopped", "")],
+)
+def test_a_guest_that_does_not_come_back_is_rolled_back_with_a_suspect(
+    sim: SimulatedFleet, db: Machine, outcome: str, end: str
+) -> None:
+    db.packages = {"curl": "8.1", "base-files": "13.8+deb13u1"}
+    db.reboot_outcome = outcome
+    db.reboot_end = end
+    key = play(sim, reboot="always")
+    assert kinds(sim) == ["apply", "reboot", "rollback", "dry-run"]
+    assert sim.jobs[2].order.request["start"]
+    assert codes(sim, key, "db") == ["rolled_back"]
+    assert sim.targets(key)["db"].verdict.breakage.package == "base-files"
+    assert histories(sim)[0].search.held == [("base-files", "13.8+deb13u1")]
+
+
+def test_without_a_snapshot_such_a_guest_is_reported_as_down(sim: SimulatedFleet, db: Machine) -> None:
+    db.protection = Protection(kind="backup", name="local:backup/1")
+    db.reboot_outcome = "target_lost"
+    db.reboot_end = "did_not_boot"
+    key = play(sim, reboot="always")
+    assert kinds(sim) == ["apply", "reboot"]
+    assert codes(sim, key, "db") == ["down_after_patch"]
+
+
+@pytest.mark.parametrize("outcome", ["ok", "target_lost"])
+def test_a_guest_whose_agent_is_silent_is_in_doubt_and_stays(sim: SimulatedFleet, db: Machine, outcome: str) -> None:
+    db.reboot_outcome = outcome
+    db.reboot_end = "agent_silent"
+    key = play(sim, reboot="always")
+    assert kinds(sim) == ["apply", "reboot"]
+    assert codes(sim, key, "db") == ["health_unknown"]
+
+
+def test_a_guest_that_its_node_lost_from_sight_is_checked_and_passes(sim: SimulatedFleet, db: Machine) -> None:
+    db.reported = {"end": "out_of_sight", "watch": Watch(result="unknown")}
+    key = play(sim)
+    assert kinds(sim) == ["apply", "dry-run"]
+    assert sim.targets(key)["db"].verdict.level == "success"
+    assert histories(sim) == []
+
+
+def test_such_a_guest_is_rolled_back_if_the_check_finds_it_broken(sim: SimulatedFleet, db: Machine) -> None:
+    db.reported = {"end": "out_of_sight", "watch": Watch(result="unknown")}
+    db.probed = BROKEN
+    key = play(sim)
+    assert kinds(sim) == ["apply", "dry-run", "rollback", "dry-run"]
+    assert codes(sim, key, "db") == ["rolled_back"]
+
+
+def test_a_broken_guest_that_has_moved_is_rolled_back_by_the_rollout(sim: SimulatedFleet, db: Machine) -> None:
+    db.outcome = "rollback_failed"
+    db.reported = BROKEN | {"end": "broken_and_moved", "rolled_back": False}
+    key = play(sim)
+    assert kinds(sim) == ["apply", "rollback", "dry-run"]
+    assert codes(sim, key, "db") == ["rolled_back"]
+    assert histories(sim)[0].damage is None
+
+
+@pytest.mark.parametrize(("found", "code"), [(HEALTHY, "rolled_back"), (BROKEN, "rollback_failed")])
+def test_a_rollback_that_its_job_could_not_check_is_checked(sim: SimulatedFleet, db: Machine, found, code) -> None:
+    db.outcome = "rolled_back"
+    db.reported = BROKEN | {"end": "rolled_back_unchecked", "rolled_back": True}
+    db.probed = found
+    key = play(sim)
+    assert kinds(sim) == ["apply", "dry-run"]
+    assert codes(sim, key, "db")[0] == code
+
+
+def test_a_rollback_that_is_blocked_is_ordered_again(sim: SimulatedFleet, db: Machine) -> None:
+    db.probed = BROKEN
+    db.prevented = {"rollback": [("blocked", "")]}
+    key = play(sim, reboot="always")
+    assert kinds(sim)[3:] == ["rollback", "rollback", "dry-run"]
+    assert codes(sim, key, "db") == ["rolled_back"]
+
+
+def test_a_probe_that_still_fails_after_the_rollback_is_not_called_healthy(sim: SimulatedFleet, db: Machine) -> None:
+    db.probed = BROKEN
+    sim.later(100, lambda _: setattr(db, "healthy", False))
+    key = play(sim, reboot="always")
+    assert codes(sim, key, "db")[0] == "rollback_failed"
+
+
+def test_a_halt_by_another_failure_does_not_stop_a_rollback(sim: SimulatedFleet, db: Machine) -> None:
+    db.probed = BROKEN
+    sim.machines["mail"].outcome = "script_failed"
+    sim.machines["mail"].seconds = 70
+    key = play(sim, reboot="always", select={"names": ["db", "mail"]})
+    assert sim.get(key).state == "halted"
+    assert codes(sim, key, "db") == ["rolled_back"]
+
+
+def test_a_halt_by_a_person_does(sim: SimulatedFleet, db: Machine) -> None:
+    db.probed = BROKEN
+    key = sim.start(**TERMS, reboot="always")
+    sim.run(70)
+    sim.act(key, "halt")
+    sim.run()
+    assert kinds(sim) == ["apply", "reboot"]
+
+
+def test_the_end_of_the_window_does_not_stop_a_rollback(sim: SimulatedFleet, db: Machine) -> None:
+    db.reboot_outcome = "target_stopped"
+    db.prevented = {"rollback": [("blocked", "")] * 4}
+    db.seconds = 600
+    end = sim.now + timedelta(minutes=25)
+    key = play(sim, reboot="always", until=stamp(end))
+    assert [job.start > end for job in sim.jobs if job.kind == "rollback"][-1]
+    assert codes(sim, key, "db") == ["rolled_back"]
+
+
+def test_a_rollback_that_is_overdue_needs_new_evidence(sim: SimulatedFleet, db: Machine) -> None:
+    db.probed = BROKEN
+    key = sim.start(**TERMS, reboot="always")
+    sim.run(100)
+    sim.act(key, "pause")
+    sim.run(3 * 3600)
+    db.probed = HEALTHY
+    sim.act(key, "resume")
+    sim.run()
+    assert kinds(sim) == ["apply", "reboot", "dry-run", "dry-run"]
+    assert sim.get(key).outcome == "ok"
+
+
+def test_the_recheck_of_a_guest_that_is_down_for_a_moment_is_repeated(sim: SimulatedFleet, db: Machine) -> None:
+    db.prevented = {"dry-run": [("target_stopped", "not_running")]}
+    key = play(sim, recheck_minutes=15)
+    assert kinds(sim) == ["apply", "dry-run", "dry-run"]
+    assert sim.targets(key)["db"].verdict.level == "success"
+
+
+def test_the_orders_of_a_target_keep_their_stored_names() -> None:
+    names = ("patch", "reboot", "probe", "failed_check", "rollback", "rollback_check")
+    stored = {f"first_{name}": f"a-{name}" for name in names}
+    stored |= {name: f"b-{name}" for name in ("second_patch", "check", *names, "recheck")}
+    orders = TargetOrders.from_stored(stored)
+    assert orders.first.rollback_check == "a-rollback_check"
+    assert list(orders.to_stored().items()) == list(stored.items())
