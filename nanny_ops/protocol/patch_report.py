@@ -313,6 +313,11 @@ class PatchReport:
     #: Further notes, such as warnings of the script.
     notes: Annotated[list[Sentence], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
+    @property
+    def leaves_half_installed(self) -> bool:
+        """Return whether the package manager still has an unfinished transaction after this job."""
+        return self.interrupted is not None and not self.interrupted.repaired
+
     def losses(self) -> list[ServiceChange]:
         """Return what the change has cost the target, also if a rollback has brought it back."""
         changes = [*(self.watch.lost if self.watch else ()), *(self.service_changes or ())]

@@ -125,7 +125,7 @@ def _halts(tx: Tx, stopped: list[Rollout], shown: set[str]) -> dict[str, tuple[R
     """Return the rollouts that were halted by one of the orders that are shown."""
     found = {}
     for rollout in stopped:
-        causes = [key for target in rollout_halt.causes(tx, rollout.id) for key in target.orders.values()]
+        causes = [key for target in rollout_halt.causes(tx, rollout.id) for key in target.orders.ids()]
         if cause := next((key for key in causes if key in shown), None):
             schedule_id, order = rollout_store.get(tx, rollout.id).schedule_id, order_store.find(tx, rollout.id)
             schedule = schedule_store.get(tx, schedule_id) if schedule_id else None

@@ -27,6 +27,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import PatchReport
 
 
 def apply(run: Run, target: Target, order: StoredOrder) -> None:
@@ -102,10 +103,10 @@ def _after_patch(run: Run, target: Target, patch: StoredOrder) -> None:
         if futile := _why_reboot_is_futile(run, patch):
             transition.end(run, target, "missed", Outcome.PARTIAL, futile)
             return
-        if not (report.watch and report.watch.jobs):
+        reason = _why_reboot_is_unsafe(report)
+        if not reason:
             transition.go_to(run, target, patched, "reboot")
             return
-        reason = f"Not rebooted, since a job is in progress: {', '.join(report.watch.jobs[:5])}."
     elif run.request.reboot == "if-required" and _has_installed(patch) and report.reboot_required is None:
         reason = "Not rebooted: the target does not report whether that is required."
     if report.end == StepEnd.OUT_OF_SIGHT:
@@ -125,6 +126,14 @@ def _needs_reboot(run: Run, patch: StoredOrder) -> bool:
     if report.found == "stopped":  # it ran only for its patch, and its next start is as good as a reboot
         return False
     return run.request.reboot == "always" or bool(report.reboot_required)
+
+
+def _why_reboot_is_unsafe(report: PatchReport) -> str:
+    if report.watch is not None and report.watch.jobs:
+        return f"Not rebooted, since a job is in progress: {', '.join(report.watch.jobs[:5])}."
+    if report.leaves_half_installed:  # that package may be its boot loader
+        return "Not rebooted, since a package is half installed."
+    return ""
 
 
 def _why_reboot_is_futile(run: Run, patch: StoredOrder) -> str:

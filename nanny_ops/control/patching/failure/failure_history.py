@@ -53,7 +53,7 @@ class FailureHistory:
     in_a_row: int = 0
     #: Whether that was only its clone.
     broke_clone: bool = False
-    #: Whether dpkg has left a suspect half installed on it, and no patch has passed since.
+    #: Whether dpkg has left a suspect half installed on it, and no patch has put that in order since.
     is_half_installed: bool = False
     #: The services, ports and pages that it lost then.
     lost: list[str] = field(default_factory=list)
@@ -223,7 +223,8 @@ def _after(
         pending = _pending(tx, patch)
         released = [version for version in old.released if version[0] in pending]
         search = old.search.after_success(installed, pending)
-        return replace(old, in_a_row=0, damage=None, is_half_installed=False, search=search, released=released)
+        is_half = old.is_half_installed and _reports(tx, patch, ())[0].leaves_half_installed
+        return replace(old, in_a_row=0, damage=None, is_half_installed=is_half, search=search, released=released)
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + 1)
     new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
@@ -254,7 +255,7 @@ def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequen
         old,
         broken_at=patch.finished_at or patch.created_at,
         broke_clone=False,
-        is_half_installed=report.interrupted is not None and not report.interrupted.repaired,
+        is_half_installed=report.leaves_half_installed,
         search=old.search.after_failure(ranking),
         released=[version for version in old.released if version not in ranking.likeliest],
     )

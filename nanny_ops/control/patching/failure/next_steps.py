@@ -107,11 +107,12 @@ def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:
 
 def _after_stop(own: FailureHistory, *, is_scheduled: bool) -> list[str]:
     steps = []
-    if own.is_half_installed:
-        steps.append("Next: remove the cause; a patch with '--repair' then finishes the installation.")
     if is_scheduled and own.search.held:
-        where = " on the other targets" if own.is_half_installed else " until there is a newer version"
-        steps.append(f"Next: the next run holds back {held_versions.describe(own.search.held)}{where}.")
+        held = held_versions.describe(own.search.held)
+        steps.append(f"Next: the next run holds back {held} until there is a newer version, and installs the rest.")
+    if own.is_half_installed:
+        repair = "remove the cause; a patch with '--repair' then finishes the installation."
+        steps.append(f"It is not rebooted meanwhile. To end that, {repair}" if steps else f"Next: {repair}")
     return steps
 
 

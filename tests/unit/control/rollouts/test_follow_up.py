@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
-from nanny_ops.protocol.patch_report import Protection, Watch
+from nanny_ops.protocol.patch_report import Interrupted, Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import Machine, SimulatedFleet
 from tests.unit.control.batch_site import TEAM
@@ -172,6 +172,14 @@ def test_a_probe_that_still_fails_after_the_rollback_is_not_called_healthy(sim: 
     sim.later(100, lambda _: setattr(db, "healthy", False))
     key = play(sim, reboot="always")
     assert codes(sim, key, "db")[0] == "rollback_failed"
+
+
+def test_a_guest_with_a_half_installed_package_is_not_rebooted(sim: SimulatedFleet, db: Machine) -> None:
+    db.reported = HEALTHY | {"interrupted": Interrupted(what="grub-pc (half-configured)")}
+    db.reboot_required = True
+    key = play(sim, reboot="if-required")
+    assert kinds(sim) == ["apply"]
+    assert codes(sim, key, "db") == ["reboot_required"]
 
 
 def test_a_halt_by_another_failure_does_not_stop_a_rollback(sim: SimulatedFleet, db: Machine) -> None:
