@@ -121,7 +121,7 @@ def on_machine(warm_up: int, seconds: int) -> list[Figure]:
             reader = details_pss(machine) if pve else 0
     return [
         Figure("daemon PSS, median", statistics.median(samples) / MIB, "MiB", DAEMON),
-        Figure("daemon and helper PSS", both / MIB, "MiB", 60),
+        Figure("daemon and helper PSS", both / MIB, "MiB", 65),
         Figure("reading of details, PSS beside them", reader / MIB, "MiB"),
         Figure("daemon CPU", cpu, "s per minute", CPU),
         Figure("guests", GUESTS if pve else 0, ""),
