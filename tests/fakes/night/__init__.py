@@ -1,0 +1,23 @@
+"""Whole nights on a simulated cluster, in virtual time, judged by the simulator's truth. ``play.py`` is the entry.
+
+The product's own code decides everything. Real are
+- the control plane's schedule with the careful defaults, its rollouts, leases, sweeps, inventory, failure history,
+  notifications and report, on SQLite in memory;
+- each agent's worker, spool, operations and collector of Proxmox VE;
+- each job on a node: supervisor, journal, preflight, snapshot, health watch, rollback, reboot, and the guest starter;
+- the lab's Proxmox VE with its API, tasks and HA manager.
+
+Not real are
+- the clocks and timers. The sweeps of the control plane run less often than APScheduler would run them, and an agent
+  looks at a job less often. So no night shows whether APScheduler survives a clock that is set back;
+- the network. An agent's requests go straight to the services behind the routes, without authentication or signatures,
+  and mails go into a list;
+- ``pct``, ``pvesh``, and all inside a guest: the patch script for apt and the scripts of the health check are imitated.
+  A guest has one service, which is only seen running; no page or protocol is asked, and no node can
+  knock at the ports of a VM;
+- the rights: jobs have all privileges in Proxmox VE;
+- the day. Between two nights nothing runs, so the daily check for updates takes place in the evening.
+
+Only interfaces that release 0.4.0 (0975c37e) has too may be used here, except those of the lab, so that
+``./run bench nights --release`` can play the same nights on it.
+"""

@@ -1,0 +1,235 @@
+"""The lab's Proxmox VE in memory, on the stage of a night, with guests whose truth is known."""
+
+import json
+from collections.abc import Callable
+from contextlib import nullcontext
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from nanny_ops.lab.pve import routes
+from nanny_ops.lab.pve.api import Api
+from nanny_ops.lab.pve.ha_manager import ROUND, Manager
+from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.server import Request
+from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.lab.pve.state.cluster import Cluster
+from nanny_ops.lab.pve.state.draft import draft
+from nanny_ops.lab.pve.state.guest import Figures, Guest
+from nanny_ops.lab.pve.state.guest_agent import Ended, Programs
+from nanny_ops.lab.pve.state.node import Node
+from nanny_ops.lab.pve.state.storage import Storage
+from nanny_ops.lab.pve.state.task import Tasks
+from nanny_ops.machine.proxmox.client import translate
+from tests.fakes.night.guest import Harm, Inside
+from tests.fakes.night.health import RESOLVER
+from tests.fakes.night.scenario import GUESTS, NODES, SHARED, THIN, Scenario
+from tests.fakes.night.shell import Shell
+from tests.fakes.night.stage import Stage
+from tests.unit.lab.pve.pretended import ADMIN, Memory, rights
+
+RELEASE = "9.2"
+#: Seconds for which the guests have run when the play begins.
+UPTIME = 86_400
+_HA_MANAGER = "HA manager"
+
+
+class NightCluster:
+    """Three nodes, each with a thin pool, and a shared storage."""
+
+    #: For the lab's tasks, which take as long as real ones.
+    factor = 1.0
+
+    def __init__(self, stage: Stage, scenario: Scenario) -> None:
+        self.stage = stage
+        self.guests: dict[int, Inside] = {}
+        #: How many faults keep names from being resolved.
+        self.dns_faults = 0
+        booted = self._clock() - 2 * UPTIME
+        nodes = {name: Node(name, number, f"192.0.2.{number}", booted=booted) for number, name in enumerate(NODES, 1)}
+        self.state = Cluster("night", RELEASE, nodes, _Power(stage.seconds, cluster=self), Memory())
+        self.state.storages[THIN] = Storage(THIN, "lvmthin", path="", content=("rootdir", "images"))
+        self.state.storages[SHARED] = Storage(SHARED, "rbd", path="", content=("rootdir", "images"), shared=True)
+        if scenario.rebalances_on_start:
+            self.state.crs["ha-rebalance-on-start"] = "1"
+        self.tasks = Tasks(self._clock, self, self._conduct)
+        self.api = Api(self.state, rights(RELEASE), self.tasks, routes.ROUTES, self._clock)
+        self.api.programs = Programs(_Machines(self.guests))
+        self.api.lock = nullcontext()  # type: ignore[assignment]  # one process runs at a time
+        self._add_guests(scenario)
+
+    def named(self, name: str) -> Inside:
+        return next(guest for guest in self.guests.values() if guest.name == name)
+
+    def storage_of(self, guest: Inside) -> Storage:
+        return self.state.storages[guest.entry.volumes[0].storage]
+
+    def has_disk(self, guest: Inside) -> bool:
+        return guest.entry.volumes[0].volid not in self.storage_of(guest).lost
+
+    def resolves(self) -> bool:
+        """Return whether the guests can resolve a name."""
+        return not self.dns_faults and self.named(RESOLVER).serves
+
+    def begin(self) -> None:
+        """Start the HA manager, for one night."""
+
+        def manage() -> None:
+            manager = Manager(self.api)
+            while True:
+                self.stage.sleep(ROUND)
+                manager.act()
+
+        self.stage.spawn(_HA_MANAGER, manage)
+
+    def wait(self, seconds: float, interrupted: object) -> None:
+        """Let the work of a task take its time."""
+        del interrupted
+        self.stage.sleep(seconds)
+
+    def _clock(self) -> float:
+        return self.stage.node_time().timestamp()
+
+    def _conduct(self, work: Callable[[], None]) -> None:
+        process = self.stage.process
+        if process is not None and process.name == _HA_MANAGER:  # it waits for its tasks by the real clock
+            work()
+        else:
+            self.stage.spawn("task", work)
+
+    def _add_guests(self, scenario: Scenario) -> None:
+        resolver = next(f"192.0.2.{plan.vmid}" for plan in GUESTS if plan.name == RESOLVER)
+        for plan in (plan for plan in GUESTS if plan.name in scenario.guests):
+            address = f"192.0.2.{plan.vmid}"
+            entry = draft(plan.vmid, plan.kind, plan.node, plan.name, storage=plan.storage, address=address, onboot=1)
+            entry.behaviour.address = address
+            if plan.kind == "lxc":
+                entry.conf["nameserver"] = resolver
+            guest = Inside(self.stage, entry, [], scenario.harms.get(plan.name), self.resolves)
+            guest.has_old_versions = scenario.has_old_versions
+            guest.start(-UPTIME)
+            self.guests[plan.vmid] = guest
+            self.state.create(entry)
+            self.state.power.since[plan.vmid] = -UPTIME  # type: ignore[attr-defined]
+            if plan.name in scenario.under_ha:
+                sid = f"{'ct' if plan.kind == 'lxc' else 'vm'}:{plan.vmid}"
+                self.state.ha[sid] = HaResource(sid)
+        harmful = [guest.harmful for guest in self.guests.values() if guest.harm]
+        for guest in self.guests.values():  # they share one repository
+            guest.offered = [*scenario.offered, *harmful, guest.package]
+
+
+@dataclass
+class _Power(Figures):
+    """What starts, stops and snapshots do to the guests."""
+
+    cluster: NightCluster = field(kw_only=True)
+
+    def start(self, guest: Guest) -> None:
+        inside = self._on_storage(guest, "start")
+        if inside.suffers(Harm.DOES_NOT_START, inside.disk.versions) or not self.cluster.has_disk(inside):
+            self._tell(guest, "does not start")
+            raise Refusal(500, f"startup for container '{guest.vmid}' failed")
+        super().start(guest)
+        inside.start(self.clock())
+        self._tell(guest, "starts")
+
+    def stop(self, guest: Guest) -> None:
+        super().stop(guest)
+        self._tell(guest, "stops")
+        self.cluster.guests[guest.vmid].stop()
+
+    def keep(self, guest: Guest, name: str) -> None:
+        self._on_storage(guest, "snapshot").keep(name)
+        self._tell(guest, f"gets the snapshot {name}")
+
+    def restore(self, guest: Guest, name: str) -> None:
+        self._on_storage(guest, "rollback").restore(name)
+        self._tell(guest, f"is rolled back to {name}")
+
+    def drop(self, guest: Guest, name: str) -> None:
+        del self._on_storage(guest, "removal of a snapshot").snapshots[name]
+        self._tell(guest, f"loses the snapshot {name}")
+
+    def _on_storage(self, guest: Guest, what: str) -> Inside:
+        inside = self.cluster.guests[guest.vmid]
+        storage = self.cluster.storage_of(inside)
+        if guest.node in storage.offline:
+            self._tell(guest, f"has no storage for its {what}")
+            raise Refusal(500, f"storage '{storage.name}' is not online")
+        return inside
+
+    def _tell(self, guest: Guest, text: str) -> None:
+        stage = self.cluster.stage
+        line = f"{guest.name} on {guest.node} {text}"
+        if not stage.story or not stage.story[-1].endswith(line):  # a start may be tried for hours
+            stage.tell(line)
+
+
+@dataclass
+class _Machines:
+    """What the guest agent does in a virtual machine."""
+
+    guests: dict[int, Inside]
+
+    def has(self, guest: Guest, program: str) -> bool:
+        del guest, program
+        return True
+
+    def run(self, guest: Guest, argv: Any, stdin: bytes) -> Ended:
+        result = Shell(self.guests[guest.vmid]).run(argv, stdin)
+        return Ended(result.exit_code, result.stdout, result.stderr)
+
+    def read(self, guest: Guest, path: str) -> bytes:
+        return self.guests[guest.vmid].files[path]
+
+    def write(self, guest: Guest, path: str, content: bytes) -> None:
+        self.guests[guest.vmid].files[path] = content
+
+
+@dataclass
+class Client:
+    """A client of one node's API, with all rights."""
+
+    cluster: NightCluster
+    node: str
+    peer = ""
+
+    def get(self, path: str, /, **parameters: Any) -> Any:
+        return self.ask("GET", path, parameters)
+
+    def post(self, path: str, /, **parameters: Any) -> Any:
+        return self.ask("POST", path, parameters)
+
+    def put(self, path: str, /, **parameters: Any) -> Any:
+        return self.ask("PUT", path, parameters)
+
+    def delete(self, path: str, /, **parameters: Any) -> Any:
+        return self.ask("DELETE", path, parameters)
+
+    def close(self) -> None:
+        """Hold nothing."""
+
+    def ask(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
+        """Return the data of a call. Raises ProxmoxError."""
+        self.cluster.stage.check_alive()
+        headers = {"authorization": f"PVEAPIToken={ADMIN}=secret"}
+        target = f"/api2/json/{quote(path, safe='/:@!')}"
+        if method == "POST":  # scripts take long to encode as a form
+            values = {name: value if isinstance(value, list) else str(value) for name, value in parameters.items()}
+            request = Request(
+                method, target, headers | {"content-type": "application/json"}, json.dumps(values).encode()
+            )
+        else:
+            request = Request(method, f"{target}?{urlencode(parameters, doseq=True)}", headers, b"")
+        reply = self.cluster.api.answer(self.node, request)
+        if reply.status != 200:
+            raise translate(reply.status, reply.reason, path, ADMIN, self.node)
+        return json.loads(reply.body)["data"]
+
+    def finish(self, upid: str) -> str:
+        """Wait for a task, and return its exit status."""
+        task = self.cluster.tasks.find(upid.split(":")[1], upid)
+        while not task.exitstatus:
+            self.cluster.stage.sleep(1)
+        return task.exitstatus

@@ -1,0 +1,70 @@
+"""What the scripts of the health check print in a simulated guest; they are in ``machine/procedure/health``."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+
+from tests.fakes.night.guest import Inside
+
+#: The guest that resolves names for the others.
+RESOLVER = "dns"
+
+
+def port_of(guest: Inside) -> str:
+    return "udp/53" if guest.name == RESOLVER else "tcp/7000"
+
+
+def profile(guest: Inside) -> list[str]:
+    """Return the rows of ``profile.sh``. The programs speak no protocol that the check knows, so it asks nothing."""
+    program = f"{guest.name}-server"
+    rows = ["service cron.service running cron cron.service", "boot cron.service"]
+    if guest.service_has_failed:
+        rows.append(f"service {guest.unit} failed - {guest.unit}")
+    elif guest.serves:
+        rows += [f"service {guest.unit} running {program} {guest.unit}", f"boot {guest.unit}"]
+        rows.append(f"port {port_of(guest)} 0.0.0.0 {program} {guest.unit}")
+    else:
+        rows.append(f"service {guest.unit} starting - {guest.unit}")
+    return [*rows, "end debian-13"]
+
+
+def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | None:
+    """Return the lines that a script prints, by its name; None for one that is not known here."""
+    match script:
+        case "units":
+            return [*_units(guest), "end"]
+        case "signs":
+            return ["signs", "end"]
+        case "next_start" | "servers" | "plugins" | "containers":
+            return ["end"]
+        case "start":
+            if guest.unit in arguments:
+                guest.start_service(guest.stage.seconds())
+            return []
+        case "evidence":
+            is_failing = guest.service_has_failed and guest.unit in arguments
+            return ["", "--", "fatal: unknown option 'listen' in the configuration"] if is_failing else ["", "--"]
+        case "owners":
+            return [f"unit {guest.package}", "library openssl"] if f"unit={guest.unit}" in arguments else []
+    return None
+
+
+def _units(guest: Inside) -> list[str]:
+    booted_at = guest.started_at or 0.0
+    state = ["active", "running", "success"]
+    if guest.service_has_failed:
+        state = ["failed", "failed", "exit-code"]
+    elif not guest.serves:
+        state = ["activating", "start", "success"]
+    return [
+        f"now\t{guest.stage.node_time().timestamp():.0f}\tboot-{booted_at:.0f}",
+        _unit(guest, "cron.service", ["active", "running", "success"], booted_at),
+        _unit(guest, guest.unit, state, guest.service_started_at),
+    ]
+
+
+def _unit(guest: Inside, name: str, state: list[str], since: float) -> str:
+    at = guest.stage.node_time() - timedelta(seconds=guest.stage.seconds() - since)
+    started, pid = f"{at:%a %Y-%m-%d %H:%M:%S} UTC", str(100 + int(since) % 30_000)
+    end = [started, "1"] if state[0] == "failed" else ["", "0"]
+    fields = [name, name, "simple", *state, "enabled", "loaded", "0", pid, started, *end, "1min 30s", "no", "", ""]
+    return "\t".join(["unit", *fields, "multi-user.target", "", "", ""])

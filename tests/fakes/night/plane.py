@@ -1,0 +1,188 @@
+"""The control plane of a simulated night: its own services and loops, without HTTP."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from sqlalchemy import func, select
+
+from nanny_ops.control import legacy, scheduler
+from nanny_ops.control.accounts.principal import HostAgent, Person
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.db.topic import Topic
+from nanny_ops.control.events.bus import Bus
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.notifications import outbox  # noqa: F401  loaded late, but its stand-ins are needed
+from nanny_ops.control.notifications import target as notification_target
+from nanny_ops.control.notifications.message import Message
+from nanny_ops.control.notifications.notifier import Notifier
+from nanny_ops.control.notifications.sender import Endpoint
+from nanny_ops.control.orders.driver import Driver
+from nanny_ops.control.patching import scheduled_scan
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.support.process_metrics import ProcessMetrics
+from nanny_ops.control.windows import window_service
+from nanny_ops.lab.pve.state.guest import Guest
+from nanny_ops.protocol.agents.feature import ANNOUNCED
+from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.notification import NotificationRequest
+from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.window import WindowRequest
+from tests.fakes.night import database
+from tests.fakes.night.scenario import NODES
+from tests.fakes.night.stage import Stage
+
+TEAM = team_store.DEFAULT
+ADMIN = Person("user-1", "admin@example.com", "admin", False, {TEAM: "admin"})
+#: Seconds between two rounds of the quick sweeps unless something calls for one, and of the slow ones.
+QUICK, SLOW = 60, 900
+_NEXT_DUE = select(func.min(schedules.c.due_at))
+_OPEN = select(func.count()).where(operations.c.status.in_(OPEN), operations.c.agent_id.is_not(None))
+
+Sweep = Callable[[], Awaitable[None]]
+
+
+class Plane:
+    """One control plane, which can be killed and started again."""
+
+    def __init__(self, stage: Stage, home: Path) -> None:
+        self.stage = stage
+        self.database = database.empty()
+        self.database.on_commit = self._on_commit
+        # The checks for updates are ordered by the play, and no investigation is simulated.
+        self.settings = Settings(data_dir=home, survey_hours=0, investigation_after_patch="off")
+        self.mails: list[Message] = []
+        #: Set while it runs.
+        self.is_up = asyncio.Event()
+        #: What gets the events of each agent.
+        self.listeners: dict[str, Callable[[Event], None]] = {}
+        self._bus = Bus()
+        self._counts = ProcessMetrics()
+        self._streamed = 0
+        self._logged = asyncio.Event()
+        self._hurried = asyncio.Event()
+        self._running: list[asyncio.Task[Any]] = []
+        self.database.write_now(self._enroll)
+
+    def agent(self, node: str) -> HostAgent:
+        return HostAgent(node, TEAM, node)
+
+    def set_up(self) -> None:
+        """Do what a new user does: add a mail address, and a schedule for every night with the careful defaults."""
+        window = {"name": "night", "cron": "0 3 * * *", "duration_seconds": careful.NIGHT_SECONDS}
+        schedule = careful.schedule({"name": "nightly", "window": "night"}) | {"select": {}}
+        mail = NotificationRequest(name="mail", url="mailto://admin@example.com", rules=["digest", "failures"])
+
+        def write(tx: Tx) -> None:
+            now = self.stage.plane_time()
+            window_service.create(tx, ADMIN, msgspec.convert(window, WindowRequest), now)
+            schedule_service.create(tx, ADMIN, msgspec.convert(schedule, ScheduleRequest), now)
+            notification_target.create(tx, ADMIN, mail, Endpoint("apprise", "admin", mail.url), now)
+
+        self.database.write_now(write)
+
+    def check_for_updates(self, guests: Collection[Guest]) -> None:
+        """Order the daily check of each guest."""
+
+        def write(tx: Tx) -> None:
+            agents = agent_store.get_many(tx, NODES)
+            due = []
+            for guest in guests:
+                agent = agents[guest.node]
+                key, name = f"{guest.kind}:{guest.vmid}", f"{guest.kind}-{guest.vmid}"
+                due.append(scheduled_scan.Target(agent, agent.cluster_pk or "", key, name, None))
+            scheduled_scan.place(tx, due, self.stage.plane_time())
+
+        self.database.write_now(write)
+
+    def has_work(self) -> bool:
+        """Return whether an agent has an open order; this only decides how long a night is played."""
+        return bool(self.database.read_now(lambda tx: tx.connection.execute(_OPEN).scalar()))
+
+    def start(self) -> None:
+        self._running = [self.stage.begin(work) for work in (self._work(), self._stream(), self._sweep())]
+        self.is_up.set()
+
+    def kill(self) -> None:
+        self.is_up.clear()
+        for task in self._running:
+            task.cancel()
+
+    def hurry(self) -> None:
+        """Let the quick sweeps run within their real interval, since something has changed."""
+        self._hurried.set()
+
+    async def send(self, endpoint: Endpoint, message: Message, now: datetime) -> None:
+        del endpoint, now
+        self.mails.append(message)
+        self.stage.tell(f"MAIL ({message.severity}) {message.title}\n" + message.body.replace("\n\n", "\n"))
+
+    def _enroll(self, tx: Tx) -> None:
+        now = self.stage.plane_time()
+        for node in NODES:
+            system = ("debian", "debian", "13", "", "", "linux")
+            more: dict[str, Any] = {"last_seen": now, "features": list(ANNOUNCED)}
+            agent_store.add(tx, agent_store.Agent(node, TEAM, node, *system, [], "active", now, **more))
+
+    def _on_commit(self, topics: Collection[Topic]) -> None:
+        self._bus.wake(topics)
+        self._logged.set()
+
+    async def _work(self) -> None:
+        driver = Driver(self.database, self._bus, self._counts, self.stage.plane_time)
+        notifier = Notifier(self.database, self._bus, self.stage.plane_time, self.settings)
+        driver.start()
+        notifier.start()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await driver.stop()
+            await notifier.stop()
+
+    async def _stream(self) -> None:
+        """Pass the events of the log to their agents."""
+        while True:
+            self._logged.clear()
+            events = self.database.read_now(lambda tx: event_store.after(tx, self._streamed, 10_000))
+            for event in events:
+                self._streamed = event.seq
+                if event.subject in self.listeners:
+                    self.listeners[event.subject](event)
+            await self._logged.wait()
+            await asyncio.sleep(0.2)
+
+    async def _sweep(self) -> None:
+        clock = self.stage.plane_time
+        ticker = scheduler.Ticker(self.database, self.settings, self._counts, legacy.complete_confirmed, clock)
+        quick: list[Sweep] = []
+        slow: list[Sweep] = []
+        for job in scheduler.make(ticker).get_jobs():
+            if job.trigger.interval <= timedelta(seconds=scheduler.EXPIRY_INTERVAL):
+                quick.append(job.func)
+            elif job.trigger.interval <= timedelta(seconds=scheduler.FLEET_INTERVAL):  # not the retention
+                slow.append(job.func)
+        slow_at = self.stage.seconds()
+        while True:
+            await asyncio.sleep(scheduler.EXPIRY_INTERVAL)
+            self._hurried.clear()
+            for sweep in quick:
+                await sweep()
+            if self.stage.seconds() >= slow_at:
+                slow_at += SLOW
+                for sweep in slow:
+                    await sweep()
+            due = self.database.read_now(lambda tx: tx.connection.execute(_NEXT_DUE).scalar())
+            pause = min(QUICK, (due - clock()).total_seconds()) if due else QUICK
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._hurried.wait(), max(0, pause - scheduler.EXPIRY_INTERVAL))

@@ -1,0 +1,245 @@
+"""Play one night from the evening to the morning, and the next one too if the first has damaged a guest."""
+
+import asyncio
+import logging
+import tempfile
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import structlog
+
+from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.run import ProcessResult
+from nanny_ops.protocol.logic import careful
+from tests.fakes import virtual_time
+from tests.fakes.night import judge, stand_ins
+from tests.fakes.night.cluster import Client, NightCluster
+from tests.fakes.night.faults import Faults
+from tests.fakes.night.judge import BROKEN, Finding, Morning
+from tests.fakes.night.node import READING, Node
+from tests.fakes.night.plane import Plane
+from tests.fakes.night.programs import NodePrograms
+from tests.fakes.night.scenario import NODES, Scenario
+from tests.fakes.night.shell import done
+from tests.fakes.night.stage import EVENING, Stage, where
+
+DAY = 86_400
+#: Seconds from the evening to the morning, which is half an hour after the window.
+NIGHT = EVENING + careful.NIGHT_SECONDS + 1800
+#: Seconds without a job, a fault or a mail after which nothing is expected any more, once the report has come.
+QUIET = 120
+_MEMORY = Path("/dev/shm")
+
+
+@dataclass(frozen=True)
+class Played:
+    """What has come of a scenario."""
+
+    scenario: Scenario
+    nights: int
+    #: The faults whose moment has come before the report.
+    struck: int
+    #: The guests that have met their harm, or whose dpkg was cut off.
+    damaged: set[str]
+    findings: list[Finding]
+    crashes: list[str]
+    story: list[str]
+
+    @property
+    def broken(self) -> list[Finding]:
+        """The findings that break a promise."""
+        return [finding for finding in self.findings if finding.verdict in BROKEN]
+
+    def __str__(self) -> str:
+        return "\n".join([repr(self.scenario), *self.story, *map(str, self.findings)])
+
+
+def play(scenario: Scenario, *, next_night: bool = True) -> Played:
+    """Play a scenario; the same one always has the same story."""
+
+    async def story() -> Played:
+        night = _Night(scenario, Path(home))
+        with stand_ins.replaced(night.answers()), _errors_noted(night.stage):
+            return await night.play(next_night=next_night)
+
+    with tempfile.TemporaryDirectory(prefix="nanny-night-", dir=_MEMORY if _MEMORY.is_dir() else None) as home:
+        played: Played = virtual_time.play(story)
+    return played
+
+
+class _Night:
+    """The parts of a play."""
+
+    def __init__(self, scenario: Scenario, home: Path) -> None:
+        self.scenario = scenario
+        self.home = home
+        self.stage = Stage(Random(f"night {scenario.seed}"))
+        self.cluster = NightCluster(self.stage, scenario)
+        self.plane = Plane(self.stage, home)
+        self.nodes: dict[str, Node] = {}
+        self.faults = Faults(self.cluster, self.plane, self.nodes)
+
+    async def play(self, *, next_night: bool) -> Played:
+        for name in NODES:
+            self.nodes[name] = Node(name, self.home / name, self.cluster, self.plane)
+        for fault in self.scenario.faults:
+            self.stage.begin(self.faults.play(fault))
+        findings = await self._one_night(1)
+        nights = 1
+        if next_night and not self.stage.crashes and self._damaged():
+            nights = 2
+            self.faults.short_pools.clear()
+            await asyncio.sleep(DAY - self.stage.seconds())
+            findings += await self._one_night(2)
+        stage = self.stage
+        return Played(self.scenario, nights, self.faults.struck, self._damaged(), findings, stage.crashes, stage.story)
+
+    def _damaged(self) -> set[str]:
+        return {guest.name for guest in self.cluster.guests.values() if judge.is_damaged(guest)}
+
+    async def _one_night(self, number: int) -> list[Finding]:
+        stage, plane = self.stage, self.plane
+        before = judge.evening(self.cluster, plane.mails)
+        try:
+            await self._begin(number)
+            await self._await_morning(before)
+            stage.tell(f"MORNING {number}")
+            mails = plane.mails[before.mails :]
+            return list(Morning(number, self.cluster, before, mails, self.faults.short_pools).findings())
+        finally:
+            await stage.clear()
+
+    async def _begin(self, number: int) -> None:
+        self.cluster.begin()
+        self.plane.start()
+        for node in self.nodes.values():
+            await node.join()
+        if number == 1:
+            self.plane.set_up()
+        for node in self.nodes.values():
+            self.stage.begin(node.live(self.stage.random.uniform(0, READING)))
+        await asyncio.sleep(1)  # the agents listen by then
+        self.plane.check_for_updates([guest.entry for guest in self.cluster.guests.values()])
+
+    async def _await_morning(self, before: judge.Evening) -> None:
+        """Wait until the morning, or until the report has come and all is quiet; a crash ends the night too."""
+        stage = self.stage
+        quiet_since = stage.seconds()
+        told = 0
+        while stage.seconds() < before.at + NIGHT and not stage.crashes:
+            await asyncio.sleep(30)
+            is_busy = self.faults.active or any(node.supervisors for node in self.nodes.values())
+            if is_busy or len(self.plane.mails) > told:
+                quiet_since = stage.seconds()
+                told = len(self.plane.mails)
+            has_report = any(mail.type == "digest" for mail in self.plane.mails[before.mails :])
+            if has_report and stage.seconds() - quiet_since >= QUIET and not self.plane.has_work():
+                return
+
+    def answers(self) -> dict[str, Callable[..., Any]]:
+        """Return what stands in for the clock, randomness, programs and network."""
+        stage, random = self.stage, self.stage.random
+        return {
+            "monotonic": stage.seconds,
+            "time": lambda: stage.node_time().timestamp(),
+            "sleep": stage.sleep,
+            "now": lambda: stage.node_time() if stage.process else stage.plane_time(),
+            "random": random.random,
+            "uniform": random.uniform,
+            "uuid4": lambda: uuid.UUID(int=random.getrandbits(128), version=4),
+            "token_hex": lambda size=32: random.randbytes(size).hex(),
+            "which": lambda name, *_mode, **_where: f"/usr/sbin/{name}",
+            "run": lambda *argv, **options: self._programs().run(*argv, **options),
+            "run_to_files": lambda *argv, **options: self._programs().run_to_files(*argv, **options),
+            "launch": self._launch,
+            "start_detached": self._start_guests,
+            "mark": self._mark,
+            "connect": lambda _access: Client(self.cluster, self._programs().node),
+            "gather": _in_turn,
+            "send": self.plane.send,
+            "create_connection": _refuse,
+            "socket": _refuse,
+            "Popen": _refuse,
+        }
+
+    def _programs(self) -> NodePrograms:
+        self.stage.check_alive()
+        assert self.stage.process is not None, "only a job may start a program"
+        return NodePrograms(self.cluster, self.stage.process.node)
+
+    def _node_of(self, path: Path) -> Node:
+        return self.nodes[path.relative_to(self.home).parts[0]]
+
+    def _launch(self, directory: Path, seal: str) -> ProcessResult:
+        self._node_of(directory).launch(directory, seal)
+        return done()
+
+    def _start_guests(self, _module: str, folder: Path, *_unit: object) -> ProcessResult:
+        self._node_of(folder).start_guests(folder)
+        return done()
+
+    def _mark(self, kind: str, vmid: int, **options: Any) -> str:
+        """Return a boot marker, which the product reads from files that say what the node would."""
+        node, guest = self._programs().node, self.cluster.guests[vmid]
+        is_here = guest.entry.node == node
+        files = {
+            "proc/sys/kernel/random/boot_id": node,
+            f"etc/pve/qemu-server/{vmid}.conf": is_here and "name",
+            f"run/qemu-server/{vmid}.pid": is_here and guest.started_at is not None and "7",
+            "proc/7/stat": f"7 (kvm) S {'0 ' * 18}{int(100 * ((guest.started_at or 0) + 10**6))} 0",
+        }
+        for name, content in files.items():
+            path = self.nodes[node].home / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.unlink(missing_ok=True)
+            if content:
+                path.write_text(content)
+        marker: str = stand_ins.REAL["mark"](kind, vmid, root=self.nodes[node].home, **options)
+        return marker
+
+
+def _in_turn(calls: Mapping[Any, Callable[[], Any]], _until: float, **_options: Any) -> dict[Any, Any]:
+    """Do what ``transport.gather`` does, without threads."""
+    results = {}
+    for key, call in calls.items():
+        try:
+            results[key] = call()
+        except ProxmoxError as error:
+            results[key] = error
+    return results
+
+
+def _refuse(*arguments: object, **_options: object) -> None:
+    raise NotImplementedError(f"a night starts no program and opens no connection: {arguments!r:.200}")
+
+
+@contextmanager
+def _errors_noted(stage: Stage) -> Iterator[None]:
+    """Count each exception that the product logs as a crash, and print no log."""
+
+    def note(_logger: object, _level: str, entry: Any) -> Any:
+        if isinstance(error := entry.get("exc_info"), BaseException):
+            stage.crash(f"{entry['event']}: {where(error)}")
+        raise structlog.DropEvent
+
+    class Handler(logging.Handler):
+        def emit(self, record: logging.LogRecord) -> None:
+            if record.exc_info and record.exc_info[1] is not None:
+                stage.crash(where(record.exc_info[1]))
+
+    logger, handler, before = logging.getLogger("nanny_ops"), Handler(), structlog.get_config()
+    structlog.configure(processors=[note])
+    logger.addHandler(handler)
+    propagates = logger.propagate
+    logger.propagate = False
+    try:
+        yield
+    finally:
+        logger.propagate = propagates
+        logger.removeHandler(handler)
+        structlog.configure(**before)

@@ -1,0 +1,141 @@
+"""The programs of a simulated node that jobs start: ``pct``, ``pvesh``, and the client for a script in a VM."""
+
+import json
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from nanny_ops.errors import MachineError, ProxmoxError
+from nanny_ops.machine import qemu_client
+from nanny_ops.machine.jobs import qemu
+from nanny_ops.machine.run import ProcessResult
+from nanny_ops.machine.targets import container_scripts
+from nanny_ops.machine.targets.vm_exec import VmExec
+from tests.fakes.night.cluster import Client, NightCluster
+from tests.fakes.night.guest import Inside, Run
+from tests.fakes.night.shell import Shell, bare, done
+
+#: Seconds that one call of pct or pvesh takes, and between two looks at a script.
+CALL, LOOK = 0.8, 5.0
+_METHODS = {"get": "GET", "create": "POST", "set": "PUT", "delete": "DELETE"}
+
+
+class _Ended(Exception):
+    """The client of a script was terminated."""
+
+
+@dataclass
+class NodePrograms:
+    """Stands in for ``machine/run.py`` on one node."""
+
+    cluster: NightCluster
+    node: str
+
+    def run(self, argv: Sequence[str], *, stdin: bytes | None = None, **_options: Any) -> ProcessResult:
+        """Run a short program."""
+        self.cluster.stage.sleep(CALL)
+        match list(argv):
+            case ["pvesh", verb, path, *words]:
+                return self._pvesh(_METHODS[verb], path.lstrip("/"), words)
+            case ["pct", "exec", vmid, "--", *words]:
+                return self._refusal(int(vmid)) or Shell(self.cluster.guests[int(vmid)]).run(words, stdin or b"")
+            case ["pct", "status", vmid]:
+                guest = self.cluster.guests[int(vmid)]
+                state = "stopped" if guest.started_at is None else "running"
+                return self._elsewhere(guest) or done(0, f"status: {state}\n")
+            case ["lvmconfig", *_]:
+                return done(0, "thin_pool_autoextend_threshold=100\n")
+            case ["pct" | "qm", "unlock", vmid]:
+                guest = self.cluster.guests[int(vmid)]
+                if refusal := self._elsewhere(guest):
+                    return refusal
+                self.cluster.state.update(int(vmid), lock=None)
+                return done()
+        self.cluster.stage.crash(f"the simulated node does not know the program {list(argv)!r:.300}")
+        return done(127)
+
+    def run_to_files(self, argv: Sequence[str], *, stdout: Path, stderr: Path, **options: Any) -> ProcessResult:
+        """Run the client of a script, which relays its outputs."""
+        stage = self.cluster.stage
+        began = stage.seconds()
+
+        def pause(seconds: float) -> None:
+            stage.sleep(max(seconds, LOOK))
+            if options["stopping"]() or stage.seconds() - began > options["timeout"]:
+                raise _Ended
+
+        stage.sleep(CALL)
+        mode = "ab" if options.get("append") else "wb"
+        with stdout.open(mode, buffering=0) as out, stderr.open(mode, buffering=0) as err:
+            try:
+                if argv[0] == "pct":
+                    result = done(self._in_container(argv, options.get("stdin"), out, err, pause))
+                else:
+                    result = done(self._in_machine(argv, out, err, pause))
+            except _Ended:
+                is_late = stage.seconds() - began > options["timeout"]
+                result = replace(done(-15), timed_out=is_late, stopped=not is_late)
+        return replace(result, stdout=stdout.read_bytes(), stderr=stderr.read_bytes(), seconds=stage.seconds() - began)
+
+    def _in_container(
+        self, argv: Sequence[str], script: bytes | None, out: BinaryIO, err: BinaryIO, pause: Callable[[float], None]
+    ) -> int | None:
+        if refusal := self._refusal(int(argv[2])):
+            err.write(refusal.stderr)
+            return refusal.exit_code
+        guest, words = self.cluster.guests[int(argv[2])], bare(argv[4:])
+        folder = next(word for word in words if word.startswith("/var/tmp/nanny-ops-"))
+        sent = [0, 0]
+        if words[2] == container_scripts.FOLLOW:
+            run = guest.runs.get(folder, Run(is_gone=True))
+            sent = [int(word) for word in words[-2:]]
+        else:
+            if script is not None:
+                guest.files[f"{folder}/script"] = script
+            run = Shell(guest).begin(folder, words)
+        while True:
+            sent[0] += out.write(run.stdout[sent[0] :])
+            sent[1] += err.write(run.stderr[sent[1] :])
+            if run.is_gone or run.code is not None:
+                return 137 if run.is_gone else run.code
+            pause(LOOK)
+
+    def _in_machine(self, argv: Sequence[str], out: BinaryIO, err: BinaryIO, pause: Callable[[float], None]) -> int:
+        """Do what ``qemu_client.main`` does, with its own session."""
+        _jobs, vmid, folder, known_out, known_err, *command = argv[argv.index(qemu_client.__name__) + 1 :]
+        machine = VmExec(Client(self.cluster, self.node), int(vmid))
+        session = qemu_client.Session(machine, folder, int(known_out), int(known_err), out, err, sleep=pause)
+        try:
+            end = (session.begin(command) if command else None) or session.follow()
+        except MachineError as error:
+            end = qemu.problem_of(error)
+        if isinstance(end, int):
+            return end
+        err.write(f"\n{qemu.SIGN}{end.outcome.value} {end.reason}\n".encode())
+        return qemu.LOST
+
+    def _pvesh(self, method: str, path: str, words: list[str]) -> ProcessResult:
+        """Make a call and wait for its task; a task that fails does not change the exit code."""
+        parameters = {name.removeprefix("--"): value for name, value in zip(words[::2], words[1::2], strict=True)}
+        del parameters["output-format"]
+        client = Client(self.cluster, self.node)
+        try:
+            answer = client.ask(method, path, parameters)
+        except ProxmoxError as error:
+            return done(255, stderr=str(error.details.get("reason", error.message)))
+        if isinstance(answer, str) and answer.startswith("UPID:"):
+            client.finish(answer)
+        return done(0, json.dumps(answer))
+
+    def _refusal(self, vmid: int) -> ProcessResult | None:
+        """Return what ``pct exec`` says if it cannot enter a container."""
+        guest = self.cluster.guests[vmid]
+        if guest.entry.node == self.node and guest.started_at is None:
+            return done(255, stderr=f"container '{vmid}' not running!\n")
+        return self._elsewhere(guest)
+
+    def _elsewhere(self, guest: Inside) -> ProcessResult | None:
+        if guest.entry.node == self.node:
+            return None
+        return done(2, stderr=f"Configuration file 'nodes/{self.node}/lxc/{guest.entry.vmid}.conf' does not exist\n")

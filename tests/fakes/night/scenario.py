@@ -1,0 +1,123 @@
+"""What a simulated night brings: the cluster, the updates, and the faults, as a seed draws them."""
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+from random import Random
+from typing import NamedTuple
+
+from nanny_ops.lab.pve.state.guest import Kind
+from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, Harm
+
+NODES = ("pve1", "pve2", "pve3")
+THIN, SHARED = "local-lvm", "ceph"
+
+
+class GuestPlan(NamedTuple):
+    """A guest in the evening."""
+
+    vmid: int
+    name: str
+    kind: Kind
+    node: str
+    storage: str
+
+
+GUESTS = (
+    GuestPlan(101, "wiki", "lxc", "pve1", THIN),
+    GuestPlan(102, "dns", "lxc", "pve2", THIN),
+    GuestPlan(103, "shop", "lxc", "pve2", SHARED),
+    GuestPlan(104, "forum", "lxc", "pve3", SHARED),
+    GuestPlan(105, "git", "lxc", "pve3", THIN),
+    GuestPlan(201, "erp", "qemu", "pve1", SHARED),
+)
+_HARMS = {
+    "lxc": (Harm.SERVICE_FAILS, Harm.DOES_NOT_START, Harm.DPKG_STOPS),
+    "qemu": (Harm.SERVICE_FAILS, Harm.DOES_NOT_BOOT, Harm.DOES_NOT_BOOT, Harm.AGENT_SILENT, Harm.DPKG_STOPS),
+}
+
+
+class Trouble(StrEnum):
+    """A kind of fault; that of a node or storage strikes where its guest is."""
+
+    #: An admin or the HA manager moves the guest: a container by a restart, a VM live.
+    MIGRATION = "migration"
+    #: The guest is stopped and started again; one under HA crashes, and the manager starts it.
+    DOWN = "down"
+    DNS = "dns"
+    PVESTATD = "pvestatd"
+    STORAGE = "storage"
+    #: The thin pool is short of metadata.
+    METADATA = "metadata"
+    #: The control plane's clock is wrong for a while; or all clocks are.
+    PLANE_CLOCK = "plane_clock"
+    ALL_CLOCKS = "all_clocks"
+    SUPERVISOR_KILLED = "supervisor_killed"
+    PLANE_KILLED = "plane_killed"
+
+
+#: As the length of a fault: until the morning.
+ALL_NIGHT = 86_400.0
+
+
+@dataclass(frozen=True)
+class Fault:
+    """One fault. It begins ``delay`` seconds after the window opens or, if ``is_aimed``, after its guest's script."""
+
+    trouble: Trouble
+    guest: str
+    delay: float
+    is_aimed: bool = False
+    seconds: float = 180.0
+    #: By how many seconds a clock jumps.
+    jump: float = 0.0
+
+    def __str__(self) -> str:
+        when = f"{self.delay:.0f} s after {'its script' if self.is_aimed else 'the window'} begins"
+        return f"{self.trouble} at {self.guest}, {when}, for {self.seconds:.0f} s"
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """One night. The seed also decides the IDs, the jitter, and when each agent reads Proxmox VE."""
+
+    seed: int = 0
+    #: The names of the guests that exist, ``dns`` among them; a small cluster plays faster.
+    guests: tuple[str, ...] = tuple(guest.name for guest in GUESTS)
+    #: The shared packages that have a new version; that of each guest's service always has one.
+    offered: tuple[str, ...] = (LIBRARY, INIT, KERNEL)
+    under_ha: tuple[str, ...] = ("shop", "forum")
+    rebalances_on_start: bool = False
+    #: By the name of the guest.
+    harms: dict[str, Harm] = field(default_factory=dict)
+    faults: tuple[Fault, ...] = ()
+    #: Whether apt can still get the versions that it has replaced.
+    has_old_versions: bool = False
+
+
+def draw(seed: int) -> Scenario:
+    """Return the night of a seed: up to four faults and three harmful updates, and sometimes none."""
+    random = Random(seed)
+    harmed = random.sample(GUESTS, random.choices((0, 1, 2, 3), (45, 42, 11, 2))[0])
+    count = random.choices((0, 1, 2, 3, 4), (15, 25, 30, 20, 10))[0]
+    return Scenario(
+        seed=seed,
+        offered=(LIBRARY, *(name for name in (INIT, KERNEL) if random.random() < 0.6)),
+        under_ha=("shop", "forum", "erp") if random.random() < 0.5 else ("shop", "forum"),
+        rebalances_on_start=random.random() < 0.5,
+        harms={guest.name: random.choice(_HARMS[guest.kind]) for guest in harmed},
+        faults=tuple(_draw_fault(random, harmed) for _ in range(count)),
+        has_old_versions=random.random() < 0.5,
+    )
+
+
+def _draw_fault(random: Random, harmed: list[GuestPlan]) -> Fault:
+    """Half of the faults are aimed at a patch, and many at a harmed guest: a blind one mostly meets nothing."""
+    trouble = random.choice([*Trouble, Trouble.MIGRATION, Trouble.MIGRATION])
+    guest = random.choice(harmed if harmed and random.random() < 0.4 else GUESTS)
+    is_aimed = trouble is Trouble.SUPERVISOR_KILLED or random.random() < 0.5
+    delay = random.uniform(0, 150) if is_aimed else random.uniform(-330, 720)
+    seconds = random.uniform(20, 120) if trouble is Trouble.DOWN else random.uniform(60, 600)
+    if trouble is Trouble.METADATA and random.random() < 0.5:
+        seconds = ALL_NIGHT
+    jump = random.choice((-7200, -600, 600, 3600)) if trouble in (Trouble.PLANE_CLOCK, Trouble.ALL_CLOCKS) else 0
+    return Fault(trouble, guest.name, delay, is_aimed, seconds, jump)

@@ -1,0 +1,115 @@
+"""Whole nights on a simulated cluster keep the two promises; ``./run bench nights`` plays a thousand.
+
+A test that fails prints the story of its night.
+"""
+
+import pytest
+
+from nanny_ops.control.reports import summary
+from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.step_end import Next, StepEnd
+from tests.fakes.night.guest import Harm
+from tests.fakes.night.judge import Verdict
+from tests.fakes.night.play import Played, play
+from tests.fakes.night.scenario import ALL_NIGHT, Fault, Scenario, Trouble, draw
+
+#: Small clusters play faster. The name server is never the canary, so the other guest is patched first.
+PLAIN, UNDER_HA, WITH_VM = ("wiki", "dns"), ("shop", "dns"), ("erp", "dns")
+NO_DNS = Fault(Trouble.DNS, "wiki", -10, seconds=100)
+#: Each kind of fault that passes, in nights that have several of them.
+PASSING = {
+    "moves and stops": Scenario(
+        guests=PLAIN, faults=(Fault(Trouble.MIGRATION, "dns", 20), Fault(Trouble.DOWN, "wiki", -100, seconds=60))
+    ),
+    "outages": Scenario(
+        guests=PLAIN,
+        faults=(
+            NO_DNS,
+            Fault(Trouble.PVESTATD, "wiki", -330, seconds=600),
+            Fault(Trouble.STORAGE, "dns", 0, seconds=400),
+        ),
+    ),
+    "kills and clocks under HA": Scenario(
+        guests=UNDER_HA,
+        rebalances_on_start=True,
+        faults=(
+            Fault(Trouble.SUPERVISOR_KILLED, "shop", 20, is_aimed=True),
+            Fault(Trouble.PLANE_KILLED, "shop", 30, is_aimed=True, seconds=120),
+            Fault(Trouble.PLANE_CLOCK, "dns", 10, is_aimed=True, seconds=60, jump=-600),
+            Fault(Trouble.ALL_CLOCKS, "shop", 100, is_aimed=True, seconds=60, jump=600),
+        ),
+    ),
+}
+
+
+def played(scenario: Scenario, *, next_night: bool = False) -> Played:
+    night = play(scenario, next_night=next_night)
+    print(night)  # noqa: T201  pytest shows it if the test fails
+    assert night.crashes == []
+    return night
+
+
+def verdicts(night: Played) -> set[tuple[str, Verdict]]:
+    return {(finding.guest, finding.verdict) for finding in night.findings}
+
+
+def change_row(monkeypatch: pytest.MonkeyPatch, end: StepEnd, follows: Next) -> None:
+    monkeypatch.setitem(step_end.TABLE, end, step_end.TABLE[end]._replace(next=follows))
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 17, 30))])
+def test_the_night_of_a_seed_keeps_both_promises(seed: int) -> None:
+    assert played(draw(seed), next_night=True).broken == []
+
+
+@pytest.mark.parametrize("name", PASSING)
+def test_faults_that_pass_cost_no_update_and_raise_no_alarm(name: str) -> None:
+    night = played(PASSING[name])
+    assert night.struck == len(PASSING[name].faults)
+    assert night.findings == []
+
+
+@pytest.mark.parametrize(
+    ("guests", "harm"),
+    [
+        (UNDER_HA, Harm.SERVICE_FAILS),
+        (PLAIN, Harm.DOES_NOT_START),
+        (WITH_VM, Harm.DOES_NOT_BOOT),
+        (WITH_VM, Harm.AGENT_SILENT),
+    ],
+)
+def test_a_harmed_canary_works_in_the_morning(guests: tuple[str, ...], harm: Harm) -> None:
+    night = played(Scenario(guests=guests, harms={guests[0]: harm}, rebalances_on_start=True))
+    assert verdicts(night) <= {("dns", Verdict.HALTED), ("dns", Verdict.SPARED)}
+    assert night.damaged == {guests[0]}
+
+
+def test_the_night_after_dpkg_has_stopped_installs_the_other_updates() -> None:
+    night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.DPKG_STOPS}), next_night=True)
+    assert night.nights == 2
+    assert night.broken == []
+
+
+def test_a_pool_that_runs_short_during_a_patch_costs_no_disk_and_is_told() -> None:
+    short = Fault(Trouble.METADATA, "wiki", 10, is_aimed=True, seconds=ALL_NIGHT)
+    night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.SERVICE_FAILS}, faults=(short,)))
+    assert verdicts(night) == {("wiki", Verdict.DOWN), ("dns", Verdict.HALTED)}
+
+
+def test_the_judge_sees_a_broken_guest_that_is_neither_rolled_back_nor_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    change_row(monkeypatch, StepEnd.UNHEALTHY, Next.FAIL)
+    monkeypatch.setattr(summary, "attention", lambda *_entries: [])
+    found = verdicts(played(Scenario(guests=PLAIN, harms={"wiki": Harm.SERVICE_FAILS})))
+    assert ("wiki", Verdict.DOWN_BESIDE_SNAPSHOT) in found
+    assert ("wiki", Verdict.DOWN_UNTOLD) in found
+
+
+def test_the_judge_sees_an_outage_that_counts_as_a_failure_and_a_night_plays_alike_twice(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    change_row(monkeypatch, StepEnd.NO_NETWORK, Next.FAIL)
+    scenario = Scenario(guests=PLAIN, faults=(NO_DNS,))
+    night = played(scenario)
+    assert ("wiki", Verdict.NOT_UPDATED) in verdicts(night)
+    assert ("wiki", Verdict.FALSE_ALARM) in verdicts(night)
+    assert play(scenario).story == night.story
