@@ -14,6 +14,7 @@ from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
 State = Literal["", "open", "failed", "completed"]
@@ -81,11 +82,24 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
     )
     failed = failed.where(operations.c.request["clone_only"].as_boolean().is_(None))  # the failed patch says it
     chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated & ~_is_told_by_its_orders()
+    chosen &= ~_has_later_attempt() & ~caveat_store.has_passed_in_rollout()
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)
     )
     found = [StoredOrder(**row._mapping) for row in rows]
     return found, total_of(tx, operations, chosen, len(found), limit, 0)
+
+
+def _has_later_attempt() -> ColumnElement[bool]:
+    """Return the condition for an order that its rollout has placed again, perhaps on another node."""
+    later = operations.alias()
+    attempts = select(later.c.id).where(
+        *(later.c[name] == operations.c[name] for name in ("parent_id", "kind", "target")),
+        later.c.request["name"].as_string() == operations.c.request["name"].as_string(),
+        later.c.request["attempt"].as_integer() > 0,
+        later.c.created_at > operations.c.created_at,
+    )
+    return attempts.correlate(operations).exists()
 
 
 def _is_told_by_its_orders() -> ColumnElement[bool]:

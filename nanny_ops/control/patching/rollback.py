@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import rollback as advisory_rollback
 from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -98,6 +99,11 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None and row.state in snapshot_store.MANAGED_STATES:
             snapshot.mark(tx, row, "rolled_back", now)
+
+    def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Ask for an inventory, which would else show the guest as stopped for minutes."""
+        if order.started_at:
+            query_service.ask(tx, [order.agent_id], "proxmox", now)
 
 
 KIND = RollbackKind()

@@ -23,7 +23,7 @@ from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportTarget
 from nanny_ops.protocol.rollout import MAX_TARGETS
-from nanny_ops.protocol.verdict import TargetVerdict, VerdictReason
+from nanny_ops.protocol.verdict import DOWN, TargetVerdict, VerdictReason
 
 
 class Result(StrEnum):
@@ -183,6 +183,7 @@ def _to_target(
     # The last order has the reason, unless the rollout has come to a verdict of its own.
     last = facts.reboot if result == Result.FAILED_LATER and facts.step == "reboot" and facts.reboot else patch
     by_order = last is not None and last.outcome not in GOOD and result not in {Result.NOT_STARTED, Result.LEFT_OUT}
+    by_order = by_order and facts.step != "probe"
     outcome, reason = (last.outcome or "", last.reason) if last and by_order else (facts.outcome, facts.reason)
     is_kept = patch is not None and patch.mode == "apply" and patch.outcome in GOOD and result != Result.ROLLED_BACK
     rechecked = facts.rechecked if has_rechecks and changes else None
@@ -209,6 +210,8 @@ def _to_target(
 
 def _of_bad_patch(facts: _Facts, patch: Child) -> Result:
     """Return the result of a target whose last patch has not ended well; it may only have been prevented."""
+    if facts.step == "probe" and facts.state == "failed":  # its rollout has finished the rollback, or checked it
+        return _BY_OUTCOME.get(facts.outcome, Result.FAILED)
     if facts.state in _WITHOUT_PATCH and facts.outcome != Outcome.PARTIAL:
         is_unchanged = facts.step == "patch" and facts.verdict is not None and facts.verdict.changed is False
         if patch.outcome in {Outcome.BLOCKED, Outcome.EXPIRED}:
@@ -231,7 +234,8 @@ def _result(facts: _Facts, *, changed: bool) -> Result:
         return Result.ROLLED_BACK if facts.outcome == Outcome.ROLLED_BACK else Result.FAILED_LATER
     if state == "missed" or (state == "skipped" and facts.step == "reboot"):
         return Result.NOT_REBOOTED
-    if state in {"pending", "running"} and facts.step == "reboot":
+    is_down = facts.verdict is not None and facts.verdict.level in DOWN
+    if state in {"pending", "running"} and (facts.step == "reboot" or is_down):
         return Result.NOT_FINISHED
     if patch is None:
         return Result.REBOOTED if facts.reboot else Result.NOT_FINISHED

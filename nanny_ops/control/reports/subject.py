@@ -73,6 +73,8 @@ def is_over(tx: Tx, subject: Subject) -> bool:
     parent, run = subject.parent, subject.run
     if report_store.has_open_child(tx, subject.parent_id, run):
         return False
+    if _awaits_rollback(tx, parent):
+        return False
     if parent is None or parent.status not in OPEN or subject.state == "halted" or (run and run.state == "blocked"):
         return True
     if run is not None and not run.is_open:
@@ -91,6 +93,15 @@ def has_unread_result(tx: Tx, subject: Subject) -> bool:
     running = any(ring["running"] for ring in rollout_store.counts(tx, parent.id).values())
     running = running or bool(rollout_store.in_recheck(tx, parent.id))
     return running and not report_store.has_open_child(tx, parent.id, None)
+
+
+def _awaits_rollback(tx: Tx, parent: StoredOrder | None) -> bool:
+    """Return whether a rollout is between two orders for a broken guest; it places these even after a halt."""
+    if parent is None or parent.kind != "rollout" or parent.status not in OPEN:
+        return False
+    if not rollout_store.count_found_broken(tx, parent.id):
+        return False
+    return not rollout_store.get(tx, parent.id).is_stopped_by_person
 
 
 def _of_run(tx: Tx, run: Run | None) -> Subject | None:

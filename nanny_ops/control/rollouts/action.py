@@ -7,6 +7,8 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import order_service, parent
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import retry, transition
@@ -16,6 +18,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction
 from nanny_ops.protocol.text.clock import EPOCH, stamp
 
@@ -141,6 +144,10 @@ def _try_anew(run: Run, target: Target) -> None:
     # After a search on clones, the last patch tells that the search is over.
     if orders.first is None and retry.last_attempt(run, target, target.order_id):
         orders = orders.with_step(target.step, "")
+    rollback = order_store.find(run.tx, orders.rollback)
+    was_untouched = rollback is None or patch_verdict.end_of(run.tx, rollback) is StepEnd.FAILED
+    if orders.failed_check and was_untouched:  # a person may have repaired it, so it is checked first
+        orders = replace(orders, probe="", failed_check="", rollback="")
     outcome = None if target.step == "patch" else "ok"
     transition.go_to(run, target, replace(target, outcome=outcome, orders=orders), target.step)
 

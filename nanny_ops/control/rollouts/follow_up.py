@@ -12,18 +12,18 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import (
     backup_check,
     clone_search,
-    ending,
     lock,
     next_order,
     retry,
+    target_end,
     transition,
     verification,
     version_limit,
     window,
 )
-from nanny_ops.control.rollouts.ending import Ending
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.target_end import Ending
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -32,7 +32,7 @@ from nanny_ops.protocol.patch_report import PatchReport
 
 def apply(run: Run, target: Target, order: StoredOrder) -> None:
     """Take a target on from an order that has ended."""
-    ended = ending.of(run, target, order)
+    ended = target_end.of(run, target, order)
     target.node = order.spec.node or target.node  # a waiting order follows its guest
     if not _has_only_prepared(run, target, order, ended):
         _follow_table(run, target, order, ended)

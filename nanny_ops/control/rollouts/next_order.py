@@ -118,6 +118,8 @@ def _with_images_and_reboot(run: Run, target: Target, machine: Candidate, child:
 def _health_check(run: Run, target: Target, machine: Candidate) -> StoredOrder:
     child = _draft(run, target, machine)
     spec = child.request_as(PatchSpec)
+    if target.orders.reboot:  # it ran before its patch, so the check must not start it and call it healthy
+        spec = replace(spec, start_stopped=False)
     if verification.can_compare(run, target, machine):
         return child.with_request(replace(spec, verifies=target.orders.patch))
     return child.with_request(replace(spec, probes=[*spec.probes, *verification.unit_probes(run, target)]))

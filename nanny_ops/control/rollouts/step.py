@@ -49,7 +49,7 @@ def advance(run: Run) -> datetime | None:
     fleet = _fleet(run)
     for target, child in still_open:
         rollout_target.withdraw_if_moved(run, fleet, target, child)
-    recheck.collect(run)
+    is_rechecking = recheck.collect(run)
     if progress.state in ACTIVE and len(progress.approvals) < run.request.approvers:
         run.request_approval("An approval has lapsed while the rollout was stopped.", progress.approvals)
     next_at: datetime | None = run.now
@@ -57,6 +57,8 @@ def advance(run: Run) -> datetime | None:
         next_at = _advance_ring(run)
     if progress.state not in ACTIVE:
         next_at = _hold(run)
+    elif is_rechecking and next_at is not None:  # a recheck may have to be repeated after the window has closed
+        next_at = min(next_at, run.now + AGAIN)
     run.save()
     return next_at
 
@@ -98,6 +100,7 @@ def _advance_ring(run: Run) -> datetime | None:
         _withdraw(run)
     rollout_target.end_hopeless_searches(run)
     if run.ring.skipped:
+        rollout_target.give_up_broken(run, "Its ring was skipped.")
         rollout_verdict.skip_pending(run.tx, run.request, run.order.id, run.progress.ring, "Its ring was skipped.")
     fleet = _fleet(run)
     ready = _ready(run, fleet)
@@ -106,6 +109,8 @@ def _advance_ring(run: Run) -> datetime | None:
     counts = run.ring_counts()
     if not (counts["pending"] or counts["running"]):
         return run.now if idle_canary.replace_one(run, fleet) else _finish_ring(run)
+    if _will_exceed_budget(run, counts["failed"]):
+        ready = [target for target in ready if target.step != "patch"]
     next_at = _work(run, fleet, ready, counts["running"])
     has_ended_one = any(target.state not in {"pending", "running"} for target in ready)
     if has_ended_one or _postpone_locked(run, ready):
@@ -128,6 +133,11 @@ def _ready(run: Run, fleet: Availability) -> list[Target]:
     return ready
 
 
+def _has_urgent(run: Run) -> bool:
+    pending = rollout_store.in_state(run.tx, run.progress, "pending")
+    return any(verification.is_urgent(run, target) for target in pending)
+
+
 def _start_urgent(run: Run, fleet: Availability, target: Target) -> None:
     """Check or roll back a guest that may be broken; that waits neither for room in the ring nor for a window."""
     rollout_target.start(run, fleet, target, run.now + timedelta(seconds=run.request.wait_seconds))
@@ -135,9 +145,15 @@ def _start_urgent(run: Run, fleet: Availability, target: Target) -> None:
 
 def _sees_to_urgent(run: Run) -> bool:
     """Return whether guests that may be broken are still checked and rolled back; only a person stops that."""
-    if run.ring.skipped:
+    return not (run.ring.skipped or run.progress.is_stopped_by_person)
+
+
+def _will_exceed_budget(run: Run, failed: int) -> bool:
+    """Return whether the ring will have too many failures once its broken guests are rolled back."""
+    if run.request.policy.protect == "none":
         return False
-    return run.progress.state in ACTIVE or (run.progress.state == "halted" and run.progress.reason_code == "failures")
+    broken = rollout_store.count_found_broken(run.tx, run.order.id)
+    return broken > 0 and failed + broken > rollout_ring.bearable(run.ring)
 
 
 def _halt_if_failed(run: Run) -> bool:
@@ -296,7 +312,7 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
         run.enter("waiting", reason, "waiting", code="no_window")
         if not reported:
             run.emit("blocked")
-    elif not busy:
+    elif not busy and not _has_urgent(run):
         run.progress.until = None
         reason = "No further target is expected to end in time; resume to continue without a limit."
         run.enter("paused", reason, "paused")
@@ -386,6 +402,7 @@ def _hold(run: Run) -> datetime | None:
         return min(end, run.now + AGAIN_FOR_WINDOW) if end > run.now else run.now + AGAIN_FOR_WINDOW
     if progress.state == "aborting":
         recheck.withdraw(run)
+        rollout_target.give_up_broken(run, run.order.reason)
         run.end("aborted", Status.CANCELLED, Outcome.CANCELLED, run.order.reason)
     elif progress.approval_expires_at is not None:
         if run.now < progress.approval_expires_at:

@@ -105,6 +105,13 @@ def end_hopeless_searches(run: Run) -> None:
             transition.end_search(run, target, reason)
 
 
+def give_up_broken(run: Run, reason: str) -> None:
+    """End the targets that wait for their rollback or its check as failed, so that they do not pass as skipped."""
+    for target in rollout_store.in_state(run.tx, run.progress, "pending"):
+        if target.orders.failed_check:
+            transition.give_up(run, target, Outcome.CANCELLED, reason)
+
+
 def verify(run: Run, fleet: Availability, target: Target) -> bool:
     """Check a target at the step ``probe`` by the inventory; return whether it needs an order now.
 
@@ -117,16 +124,21 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
     if verification.is_rollback_due(target) and _is_evidence_outdated(run, fleet, target, machine):
         transition.change(run, target, replace(target, orders=replace(target.orders, failed_check="", probe="")))
     if target.orders.failed_check:
-        return True
+        return verification.is_rollback_due(target) or _may_check(run, target, target.orders.rollback)
+    needs_order = _has_something_to_check(run, target, machine)
     # The node itself tells whether a guest that may be broken runs; the inventory could only delay that.
-    if not verification.is_urgent(run, target) and not _is_back(run, fleet, target, machine):
+    if not (needs_order and verification.is_urgent(run, target)) and not _is_back(run, fleet, target, machine):
         return False
-    if not _has_something_to_check(run, target, machine):
+    if not needs_order:
         transition.end(run, target, "succeeded", target.outcome, "")
         return False
-    if not target.orders.probe:
-        return True
-    return run.now >= verification.ended_at(run, target.orders.reboot) + verification.STARTUP
+    return _may_check(run, target, target.orders.reboot)
+
+
+def _may_check(run: Run, target: Target, start_id: str) -> bool:
+    """Return whether to check a target that an order has started: at once, and again after ``STARTUP``."""
+    is_first = target.orders.probe in {"", start_id}
+    return is_first or run.now >= verification.ended_at(run, start_id) + verification.STARTUP
 
 
 def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> None:
@@ -205,6 +217,8 @@ def _has_something_to_check(run: Run, target: Target, machine: Candidate) -> boo
 
 
 def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate) -> Obstacle | None:
+    if target.orders.failed_check:  # if its agent is away, the order expires, and that event brings the report
+        return None
     changes = run.request.policy.mode == "apply" and target.step != "probe"
     if changes and (found := fleet.obstacle(machine, target.step)):
         return found

@@ -16,7 +16,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.rollouts import clone_search, ending, lock, verification
+from nanny_ops.control.rollouts import clone_search, lock, target_end, verification
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -71,9 +71,9 @@ def give_up(run: Run, target: Target, outcome: str, reason: str) -> None:
         end(run, target, "missed", outcome, f"Patched, but not rebooted. {reason}")
     elif target.orders.rollback:
         unseen = f"Rolled back to {verification.snapshot_of(run, target)}, but the guest was not seen healthy."
-        fail(run, target, Outcome.ROLLBACK_FAILED, f"{unseen} {reason} {ending.cause_of_rollback(run, target)}")
+        fail(run, target, Outcome.ROLLBACK_FAILED, f"{unseen} {reason} {target_end.cause_of_rollback(run, target)}")
     elif target.orders.failed_check:
-        cause = ending.cause_of_rollback(run, target)
+        cause = target_end.cause_of_rollback(run, target)
         fail(run, target, Outcome.UNHEALTHY, f"{cause} It could not be rolled back. {reason}")
     else:
         fail(run, target, Outcome.UNHEALTHY, reason)
@@ -97,5 +97,5 @@ def end_search(run: Run, target: Target, reason: str) -> None:
     if last is None:
         fail(run, target, target.outcome, GONE)
     else:
-        failure = ending.of(run, target, last)
+        failure = target_end.of(run, target, last)
         fail(run, target, failure.outcome, failure.reason)

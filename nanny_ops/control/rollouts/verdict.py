@@ -68,6 +68,8 @@ def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, r
 def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     outcome = target.outcome or ""
     facts = Facts(reboot_rule=terms.reboot, state=target.state, step=target.step, outcome=outcome, reason=target.reason)
+    if target.orders.failed_check:
+        facts = replace(facts, awaits="check" if target.orders.rollback else "rollback")
     verdict = patch_verdict.judge_target(tx, target.team_id, target.orders.to_stored(), facts)
     if first := _of_search(tx, target, has_passed=verdict.level in PASSED):
         reasons = sorted([first, *verdict.reasons], key=lambda reason: LEVELS.index(reason.entry.level))

@@ -11,6 +11,7 @@ from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import GOOD, Outcome
 
 
@@ -69,7 +70,9 @@ def health(context: JobContext) -> RunResult | None:
             context.step("bake", partial(_bake, context))
         context.step("probe", partial(_run_probes, context))
     except StepFailed as error:
-        return RunResult(error.problem.outcome, error.problem.reason)
+        # The script has run, so an end that means "nothing was changed" would be untrue.
+        end = error.end if error.end is not None and step_end.is_broken(error.end) else None
+        return RunResult(error.problem.outcome, error.problem.reason, end=end)
     return None
 
 

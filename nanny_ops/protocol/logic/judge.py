@@ -6,7 +6,7 @@ It is pure, and lies below the control plane so that a migration can judge old r
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, Protocol, Self
+from typing import Any, Literal, Protocol, Self
 
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import health, order_end, step_end
@@ -39,8 +39,6 @@ _INSTALLED = frozenset({*GOOD, Outcome.PARTIAL})
 _ROLLBACKS = frozenset({Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED})
 #: Outcomes of a script that has run, and may have changed packages without listing them.
 _UNLISTED = frozenset({Outcome.SCRIPT_FAILED, Outcome.BAD_OUTPUT, Outcome.ROLLBACK_FAILED, Outcome.AGENT_ERROR})
-#: The ends of a reboot from which a guest has not come back.
-_NOT_BACK = frozenset({StepEnd.DID_NOT_START, StepEnd.DID_NOT_BOOT})
 
 
 class OrderRow(Protocol):
@@ -118,8 +116,7 @@ class OrderFacts:
         if not self.began:
             return order_end.of_unbegun(self.outcome)
         if kind == "reboot":
-            ran_before = bool(result.get("before"))
-            return order_end.of_reboot(self.outcome, self.reason, result.get("end", ""), ran_before=ran_before)
+            return order_end.of_reboot(self.outcome, self.reason, result.get("end", ""))
         if kind == "rollback":
             return order_end.of_rollback(self.outcome)
         return order_end.of_patch(self.outcome, self.reason, self.report)
@@ -144,6 +141,8 @@ class Facts:
     step: str = "patch"
     outcome: str = ""
     reason: str = ""
+    #: What a target that was found broken is waiting for; a person may have paused its rollout meanwhile.
+    awaits: Literal["", "rollback", "check"] = ""
 
 
 def judge(facts: Facts) -> TargetVerdict:
@@ -288,6 +287,8 @@ def _of_later_steps(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     """Yield what a rollout or a maintenance has found after the patch, or still has to do."""
     state = facts.state
     if state in {"pending", "running"}:
+        if facts.awaits:
+            yield _reason("down_after_patch" if facts.awaits == "rollback" else "health_unknown", facts.reason)
         yield _reason("running" if state == "running" else "queued")
     elif facts.step == "patch":
         if state == "missed":
@@ -311,7 +312,7 @@ def _of_recheck(recheck: OrderFacts, patch: OrderFacts) -> Iterator[VerdictReaso
 def _of_later_failure(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     """Yield why a target has failed at its reboot or afterwards, unless the comparison of its services says so."""
     reboot, probe = facts.reboot, facts.probe
-    if facts.step == "reboot" and reboot is not None and reboot.end in _NOT_BACK:
+    if facts.step == "reboot" and reboot is not None and step_end.is_broken(reboot.end):
         yield _reason("down_after_patch", facts.reason)
     elif facts.step == "reboot" and reboot is not None and reboot.outcome != Outcome.TARGET_STOPPED:
         yield _of_outcome(reboot)
@@ -388,7 +389,7 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     """Return what broke by the last look that has found anything; None if no look has."""
     reports = [order.report for order in (facts.probe, patch) if order is not None]
     what = next(filter(None, map(_what_broke, reports)), "")
-    if facts.reboot is not None and facts.reboot.end in _NOT_BACK and facts.probe is None:
+    if facts.reboot is not None and step_end.is_broken(facts.reboot.end) and facts.probe is None:
         what = f"It did not come back from its reboot. {facts.reboot.reason}".strip()
     if not what:
         return None

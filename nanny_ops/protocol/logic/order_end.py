@@ -49,16 +49,18 @@ def of_patch(outcome: str, reason: str, report: PatchReport) -> StepEnd:
     return _AFTER_ROLLBACK.get(outcome, StepEnd.FAILED)
 
 
-def of_reboot(outcome: str, reason: str, end: str, *, ran_before: bool) -> StepEnd:
-    """Return the end of a reboot; ``ran_before`` is whether its result has a boot marker from before it."""
+def of_reboot(outcome: str, reason: str, end: str) -> StepEnd:
+    """Return the end of a reboot.
+
+    An agent before 0.5.0 does not tell a guest that cannot start from a storage that is down, so its failure is
+    never taken as firm evidence.
+    """
     if named := _named(end):
         return named
     if outcome in GOOD:
         return StepEnd.DONE
     if lock_met(outcome, reason):
         return StepEnd.LOCKED
-    if outcome == Outcome.TARGET_STOPPED and ran_before and not end:
-        return StepEnd.DID_NOT_START
     return StepEnd.FAILED
 
 

@@ -185,3 +185,8 @@ def changed_nothing(end: StepEnd) -> bool:
 def was_prevented(end: StepEnd) -> bool:
     """Return whether circumstances kept a step from its work, which says nothing against its target or its updates."""
     return changed_nothing(end) and follows(end) not in {Next.GO_ON, Next.FAIL}
+
+
+def is_broken(end: StepEnd) -> bool:
+    """Return whether there is firm evidence that a step has left its target broken."""
+    return TABLE[end].change is Change.BROKEN

@@ -8,6 +8,7 @@ from sqlalchemy import ColumnElement, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations, patch_reports
+from nanny_ops.control.db.tables.rollout import rollout_targets
 from nanny_ops.control.orders.store.order_store import StoredOrder, placed_with
 from nanny_ops.protocol.verdict import DOWN, PASSED
 
@@ -15,6 +16,18 @@ from nanny_ops.protocol.verdict import DOWN, PASSED
 CAUSE = operations.c.result["unprotected"].as_string()
 #: The same for what a successful patch has lost.
 LOST = operations.c.result["lost"].as_string()
+
+
+def has_passed_in_rollout() -> ColumnElement[bool]:
+    """Return the condition for an order whose target has passed in its rollout after all, as by a later check."""
+    target = rollout_targets.c
+    passed = select(target.position).where(
+        target.operation_id == operations.c.parent_id,
+        target.target == operations.c.target,
+        target.name == operations.c.request["name"].as_string(),  # another cluster may have the same number
+        target.verdict["level"].as_string().in_(PASSED),
+    )
+    return passed.correlate(operations).exists()
 
 
 def of_parents(tx: Tx, parent_ids: Collection[str], mark: ColumnElement[str] = CAUSE) -> dict[str, list[StoredOrder]]:
@@ -30,7 +43,7 @@ def of_parents(tx: Tx, parent_ids: Collection[str], mark: ColumnElement[str] = C
 def doubtful(tx: Tx, teams: Collection[str], since: datetime, limit: int) -> list[StoredOrder]:
     """Return recent completed patches that left their target degraded or unknown, then those without protection.
 
-    One of unknown health is left out once a later patch of its target has passed the check of its services.
+    One of unknown health is left out once its rollout or a later patch has passed a check of its services.
     """
     later = operations.alias()
     same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]
@@ -43,7 +56,7 @@ def doubtful(tx: Tx, teams: Collection[str], since: datetime, limit: int) -> lis
         patch_reports.c.body[("watch", "result")].as_string() == "healthy",
     )
     is_settled = (operations.c.verdict["level"].as_string() == "unknown") & checked.correlate(operations).exists()
-    is_down = operations.c.verdict["level"].as_string().in_(DOWN) & ~is_settled
+    is_down = operations.c.verdict["level"].as_string().in_(DOWN) & ~is_settled & ~has_passed_in_rollout()
     chosen = operations.c.team_id.in_(teams), operations.c.status == "completed", operations.c.finished_at >= since
     query = select(operations).where(*chosen, is_down | CAUSE.is_not(None))
     query = query.order_by(is_down.desc(), operations.c.finished_at.desc()).limit(limit)

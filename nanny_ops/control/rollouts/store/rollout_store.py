@@ -68,6 +68,13 @@ class Progress:
     #: A code for the reason of its order, where more than the state depends on that.
     reason_code: ReasonCode | None = None
 
+    @property
+    def is_stopped_by_person(self) -> bool:
+        """Return whether it starts no order at all; otherwise it still checks and rolls back broken guests."""
+        if self.state == "halted":
+            return self.reason_code != "failures"
+        return self.state not in {"waiting", "running", "baking"}
+
 
 @dataclass
 class Target:
@@ -269,6 +276,14 @@ def in_recheck(tx: Tx, rollout_id: str) -> list[Target]:
     query = TARGETS.where(_IN_ROLLOUT, columns.state.not_in(("pending", "running")), columns.waiting_since.is_not(None))
     query = query.where(columns.orders["recheck"].as_string().is_not(None))
     return list(map(to_target, tx.connection.execute(query, {"rollout": rollout_id})))
+
+
+def count_found_broken(tx: Tx, rollout_id: str) -> int:
+    """Return the number of targets that were found broken, and whose rollback or its check has not ended."""
+    columns = rollout_targets.c
+    is_broken = columns.orders["failed_check"].as_string().is_not(None)
+    query = select(func.count()).where(_IN_ROLLOUT, columns.state.in_(("pending", "running")), is_broken)
+    return tx.connection.execute(query, {"rollout": rollout_id}).scalar_one()
 
 
 def target_of_patch(tx: Tx, rollout_id: str, target: str, order_id: str) -> Target | None:

@@ -5,12 +5,15 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.activity import order_history
+from nanny_ops.control.activity.store import standing_failures
 from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.patch_report import Interrupted, Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import Machine, SimulatedFleet
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.rollouts.site import BROKEN, GUESTS, HEALTHY, ONE_BY_ONE, WATCHED, codes, watch_all
 
 TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "halt_on": "verdict"}
@@ -50,6 +53,7 @@ def test_a_guest_that_has_moved_is_patched_on_its_new_node(sim: SimulatedFleet, 
     assert [job.order.agent_id for job in sim.jobs] == ["pve1", "pve3"]
     assert sim.get(key).outcome == "ok"
     assert sim.targets(key)["db"].node == "pve3"
+    assert standing(sim) == []
     assert histories(sim) == []
 
 
@@ -72,6 +76,20 @@ def test_a_lasting_fault_is_missed_after_longer_and_longer_pauses(sim: Simulated
     assert histories(sim) == []
 
 
+def standing(sim: SimulatedFleet) -> list[str]:
+    """Return the kinds of the orders that the overview shows as failed or doubtful."""
+    since = sim.now - timedelta(days=1)
+    failed, _ = sim.database.read_now(lambda tx: standing_failures(tx, order_history.visible(PERSON), since, 10))
+    doubtful = sim.database.read_now(lambda tx: caveat_store.doubtful(tx, [TEAM], since, 10))
+    return sorted(order.kind for order in (*failed, *doubtful))
+
+
+def test_the_overview_has_only_the_last_attempt(sim: SimulatedFleet, db: Machine) -> None:
+    db.prevented = {"apply": [NO_NETWORK] * 20}
+    play(sim)
+    assert standing(sim) == ["patch", "rollout"]
+
+
 def test_a_retry_by_hand_has_all_attempts_again(sim: SimulatedFleet, db: Machine) -> None:
     db.prevented = {"apply": [NO_NETWORK] * 7}
     key = play(sim, select={}, rings=[{"names": ["db"]}])
@@ -90,7 +108,7 @@ def test_a_reboot_follows_its_guest(sim: SimulatedFleet, db: Machine) -> None:
 
 @pytest.mark.parametrize(
     ("outcome", "end"),
-    [("target_stopped", "did_not_start"), ("target_lost", "did_not_boot"), ("target_stopped", "")],
+    [("target_stopped", "did_not_start"), ("target_lost", "did_not_boot")],
 )
 def test_a_guest_that_does_not_come_back_is_rolled_back_with_a_suspect(
     sim: SimulatedFleet, db: Machine, outcome: str, end: str
@@ -130,6 +148,7 @@ def test_a_guest_that_its_node_lost_from_sight_is_checked_and_passes(sim: Simula
     assert kinds(sim) == ["apply", "dry-run"]
     assert sim.targets(key)["db"].verdict.level == "success"
     assert histories(sim) == []
+    assert standing(sim) == []
 
 
 def test_such_a_guest_is_rolled_back_if_the_check_finds_it_broken(sim: SimulatedFleet, db: Machine) -> None:
@@ -202,12 +221,48 @@ def test_a_halt_by_a_person_does(sim: SimulatedFleet, db: Machine) -> None:
 
 def test_the_end_of_the_window_does_not_stop_a_rollback(sim: SimulatedFleet, db: Machine) -> None:
     db.reboot_outcome = "target_stopped"
+    db.reboot_end = "did_not_start"
     db.prevented = {"rollback": [("blocked", "")] * 4}
-    db.seconds = 600
+    db.seconds = 900
     end = sim.now + timedelta(minutes=25)
-    key = play(sim, reboot="always", until=stamp(end))
+    rings = [{"concurrency": 1, "max_failures": 1}]
+    key = play(sim, reboot="always", until=stamp(end), select={"names": ["db", "wiki"]}, rings=rings)
     assert [job.start > end for job in sim.jobs if job.kind == "rollback"][-1]
     assert codes(sim, key, "db") == ["rolled_back"]
+
+
+@pytest.mark.parametrize("action", ["pause", "abort", "skip-ring"])
+def test_a_broken_guest_whose_rollback_a_person_stops_is_degraded(sim: SimulatedFleet, db: Machine, action) -> None:
+    db.probed = BROKEN
+    db.prevented = {"rollback": [("blocked", "")]}
+    key = sim.start(**TERMS, reboot="always")
+    sim.run(160)
+    sim.act(key, action)
+    sim.run()
+    assert kinds(sim)[-1] == "rollback"
+    assert sim.targets(key)["db"].verdict.level == "degraded"
+
+
+def test_no_further_guest_is_patched_while_a_rollback_will_exceed_the_budget(sim: SimulatedFleet, db: Machine) -> None:
+    db.probed = BROKEN
+    db.prevented = {"rollback": [("blocked", "")]}
+    key = play(sim, reboot="always", select={"names": ["db", "wiki"]}, rings=ONE_BY_ONE)
+    assert sim.begun() == ["db"]
+    assert sim.get(key).state == "halted"
+
+
+@pytest.mark.parametrize("outcome", ["blocked", "refused"])
+def test_a_retry_checks_a_guest_that_could_not_be_rolled_back(sim: SimulatedFleet, db: Machine, outcome: str) -> None:
+    db.probed = BROKEN
+    db.prevented = {"rollback": [(outcome, "")] * 5}
+    key = sim.start(**TERMS, reboot="always")
+    sim.run(1800)
+    db.probed = HEALTHY
+    before = len(sim.jobs)
+    sim.act(key, "retry")
+    sim.run()
+    assert kinds(sim)[before:] == ["dry-run"]
+    assert sim.get(key).outcome == "ok"
 
 
 def test_a_rollback_that_is_overdue_needs_new_evidence(sim: SimulatedFleet, db: Machine) -> None:

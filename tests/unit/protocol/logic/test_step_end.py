@@ -42,13 +42,13 @@ def test_the_end_of_a_patch(outcome: str, report: PatchReport, end: StepEnd) -> 
 
 
 @pytest.mark.parametrize(
-    ("named", "ran_before", "follows"),
+    ("named", "follows"),
     [
-        ("", True, Next.ROLL_BACK),
-        ("", False, Next.FAIL),
-        ("out_of_sight", True, Next.CHECK),
-        ("of a later release", True, Next.FAIL),
+        ("did_not_start", Next.ROLL_BACK),
+        ("out_of_sight", Next.CHECK),
+        ("", Next.FAIL),
+        ("of a later release", Next.FAIL),
     ],
 )
-def test_a_guest_that_its_reboot_leaves_stopped(named: str, ran_before: bool, follows: Next) -> None:
-    assert step_end.follows(order_end.of_reboot("target_stopped", "", named, ran_before=ran_before)) is follows
+def test_a_guest_that_its_reboot_leaves_stopped(named: str, follows: Next) -> None:
+    assert step_end.follows(order_end.of_reboot("target_stopped", "", named)) is follows

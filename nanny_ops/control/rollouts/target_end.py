@@ -36,7 +36,8 @@ def of(run: Run, target: Target, order: StoredOrder) -> Ending:
         return Ending(StepEnd.OUT_OF_TIME, order.outcome, order.reason)
     if own.end in {StepEnd.CANCELLED, StepEnd.NOT_FETCHED}:
         return own
-    if target.step == "patch" and order.outcome in run.ring.accept and order.id != target.orders.check:
+    is_patch = target.step == "patch" and order.id != target.orders.check
+    if is_patch and order.outcome in run.ring.accept and own.end is not StepEnd.ROLLED_BACK_UNCHECKED:
         return Ending(StepEnd.DONE, order.outcome, order.reason)
     if own.end is StepEnd.AGENT_SILENT:  # the reboot itself may have succeeded
         return Ending(own.end, Outcome.NO_GUEST_AGENT, order.reason)
@@ -56,7 +57,7 @@ def cause_of_rollback(run: Run, target: Target) -> str:
         return f"It did not come back from its reboot: {found.reason}"
     report = verification.report_of(run, found.id)
     when = "the reboot" if target.orders.reboot else "the patch"
-    return f"Not healthy after {when}: {_complaint(run, target, report)}".strip()
+    return f"Not healthy after {when}: {_complaint(run, target, report) or found.reason}".strip()
 
 
 def _was_held_up(run: Run, order: StoredOrder) -> bool:
@@ -81,6 +82,8 @@ def _of_check(run: Run, target: Target, order: StoredOrder, own: Ending) -> Endi
         return own
     if target.orders.rollback:
         return _after_rollback(run, target, order, report, has_looked=has_looked)
+    if step_end.is_broken(own.end) and own.end is not StepEnd.UNHEALTHY:  # its job has named a fault of its own
+        return Ending(own.end, Outcome.UNHEALTHY, order.reason)
     return _after_change(run, target, order, report, has_looked=has_looked)
 
 
@@ -99,7 +102,11 @@ def _after_rollback(run: Run, target: Target, order: StoredOrder, report: PatchR
         found = health.compare(report.probes, excused, report.service_changes, report.watch)
     reason = f"{found.after_rollback(verification.snapshot_of(run, target))} {cause_of_rollback(run, target)}"
     if found.is_acceptable:
-        return Ending(StepEnd.ROLLED_BACK, Outcome.ROLLED_BACK, reason)
+        is_accepted = target.orders.rollback == target.orders.patch and Outcome.ROLLED_BACK in run.ring.accept
+        return Ending(StepEnd.DONE if is_accepted else StepEnd.ROLLED_BACK, Outcome.ROLLED_BACK, reason)
+    # A comparison waits for the services by itself, but plain probes run only once.
+    if not order.request_as(PatchSpec).verifies and _is_early(run, order, target.orders.rollback):
+        return Ending(StepEnd.STILL_STARTING, Outcome.ROLLBACK_FAILED, reason)
     return Ending(StepEnd.ROLLBACK_FAILED, Outcome.ROLLBACK_FAILED, reason)
 
 
@@ -114,10 +121,15 @@ def _after_change(run: Run, target: Target, order: StoredOrder, report: PatchRep
     if not complaint and (has_looked or _needs_no_probe(order)):
         return Ending(StepEnd.DONE, target.outcome, "")
     reason = complaint or f"No probe ran. {order.reason}".strip()
-    if order.created_at < verification.ended_at(run, target.orders.reboot) + verification.STARTUP:
+    if _is_early(run, order, target.orders.reboot):
         return Ending(StepEnd.STILL_STARTING, Outcome.UNHEALTHY, reason)
     # A probe has no baseline but "it passed", and may depend on other machines: too little for a rollback this late.
     return Ending(StepEnd.FAILED, Outcome.UNHEALTHY, reason)
+
+
+def _is_early(run: Run, check: StoredOrder, start_id: str) -> bool:
+    """Return whether a check came so soon after the order that started its target that services may still be down."""
+    return check.created_at < verification.ended_at(run, start_id) + verification.STARTUP
 
 
 def _complaint(run: Run, target: Target, check: PatchReport) -> str:
