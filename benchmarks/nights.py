@@ -1,12 +1,10 @@
 """Simulated nights on a cluster with faults and harmful updates, judged by the two promises; see tests/fakes/night."""
 
 import argparse
-import io
 import os
 import shutil
 import subprocess
 import sys
-import tarfile
 import tempfile
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -60,8 +58,7 @@ def on_release(commit: str, arguments: list[str]) -> int:
     """Run this benchmark on the product of a commit, with the present lab and simulation."""
     archive = subprocess.run(["git", "archive", commit, "nanny_ops"], cwd=ROOT, capture_output=True, check=True).stdout
     with tempfile.TemporaryDirectory(prefix="nanny-release-") as home:
-        with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-            files.extractall(home, filter="data")
+        subprocess.run(["tar", "-x", "-C", home], input=archive, check=True)
         shutil.rmtree(Path(home, "nanny_ops/lab"))
         shutil.copytree(ROOT / "nanny_ops/lab", Path(home, "nanny_ops/lab"))
         # Python searches the current folder first, and so finds that product.
