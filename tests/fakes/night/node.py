@@ -34,7 +34,7 @@ from tests.fakes.night.stage import Process, Stage, where
 
 #: Seconds between two readings of Proxmox VE, two signs of life, and two looks at a job that has not ended.
 READING, HEARTBEAT, JOB_LOOK = 300, 60, 20
-POLICY = Policy(operations=frozenset({"patch", "reboot", "rollback", "prune"}))
+POLICY = Policy(operations=frozenset({"patch", "reboot", "rollback", "prune", "restart", "investigation"}))
 
 
 class Node:
@@ -56,6 +56,7 @@ class Node:
         self._context = self._make_context()
         self._collector = Proxmox(self._context)
         self.jobs.mkdir(parents=True)
+        (home / ".members").write_text('{"cluster": {"quorate": 1}}')  # its home stands for /etc/pve too
         access.write(self.jobs, access.JobAccess(access=self._access, node=name))
 
     async def join(self) -> None:
