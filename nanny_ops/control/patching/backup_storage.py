@@ -47,14 +47,26 @@ def choose(config: Mapping[str, Any], storages: Mapping[str, Storage], token: Jo
     def room(storage: Storage) -> float:
         return storage.total * FULLEST - storage.used if storage.total and storage.used is not None else 0
 
-    def rank(storage: Storage) -> tuple[bool, bool, bool, float, str]:
+    def rank(storage: Storage) -> tuple[bool, bool, bool, float, bool, str]:
         # One that the token may not write to comes last and not never, so that the forecast names the privilege.
         allowed = not (token and token.lacks(f"/storage/{storage.name}", "Datastore.AllocateSpace"))
-        return allowed, storage.name == last, storage.kind == "pbs", room(storage), storage.name
+        is_apart = storage.name != "local"  # that one is the node's root file system
+        return allowed, storage.name == last, storage.kind == "pbs", room(storage), is_apart, storage.name
 
-    usable = [item for item in storages.values() if item.status == "available" and "backup" in item.content.split(",")]
-    best = max((storage for storage in usable if room(storage) >= needed), key=rank, default=None)
+    usable = [storage for storage in storages.values() if "backup" in storage.content.split(",")]
+    # Without figures any storage is better than no backup; the job still refuses one that is offline or full.
+    if not lack_status(storages):
+        usable = [storage for storage in usable if storage.status == "available" and room(storage) >= needed]
+    best = max(usable, key=rank, default=None)
     return best.name if best else ""
+
+
+def lack_status(storages: Mapping[str, Storage]) -> bool:
+    """Return whether none of a node's storages has a status, as without pvestatd.
+
+    A single storage without one is offline.
+    """
+    return all(storage.status == "unknown" for storage in storages.values())
 
 
 def _size(config: Mapping[str, Any]) -> float:

@@ -142,7 +142,7 @@ def of_disks(config: Mapping[str, Any], storages: Mapping[str, Storage]) -> Shie
             return Shield(gap=f"The storage {found[1]} ({storage.kind}) has no snapshots of raw volumes.")
         else:
             used[storage.name] = storage
-    return Shield("snapshot", doubt, [text for storage in used.values() for text in _availability(storage, "snapshot")])
+    return Shield("snapshot", doubt, _availability(list(used.values()), storages, "snapshot"))
 
 
 def _backup(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
@@ -184,7 +184,7 @@ def _room_for_backup(guest: GuestSetting, storage: Storage) -> Shield:
             f"The root file system of {storage.node} has less than the {_gib(on_root)} free that vzdump's temporary "
             "copy needs; set tmpdir in /etc/vzdump.conf."
         )
-    lacks, remarks = list(filter(None, lacks)), _availability(storage, "backup")
+    lacks, remarks = list(filter(None, lacks)), _availability([storage], guest.storages, "backup")
     has_two_places = on_storage == on_root
     if len(lacks) == 1 and has_two_places and not lack_of_room(storage, MIN_FREE_BYTES, "backup"):
         remarks.append(f"The backup may fail, depending on the file system of {storage.name}. {lacks[0]}")
@@ -198,10 +198,15 @@ def _guest_gap(guest: GuestSetting, privilege: str) -> str:
     return token_gap(guest.token, path, privilege) or token_gap(guest.token, path, "VM.Audit")
 
 
-def _availability(storage: Storage, label: str) -> list[str]:
-    if storage.status == "available":
-        return []
-    return [f"The storage {storage.name} on {storage.node} is not available, so a {label} may fail."]
+def _availability(used: Sequence[Storage], of_node: Mapping[str, Storage], label: str) -> list[str]:
+    """Return the remarks on those storages for a ``label`` that are not known to be available."""
+    if used and backup_storage.lack_status(of_node):
+        return [f"Proxmox VE reports no status or room for the storages of {used[0].node}; check pvestatd there."]
+    return [
+        f"The storage {storage.name} on {storage.node} is not available, so a {label} may fail."
+        for storage in used
+        if storage.status != "available"
+    ]
 
 
 def lack_of_room(storage: Storage, needed: int, label: str) -> str:

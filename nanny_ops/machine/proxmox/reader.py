@@ -222,7 +222,7 @@ class Reader:
             self._release = str(version.get("version") or "")
 
     def _with_live_status(self, rows: list[Row], place: Scope, until: float) -> list[Row]:
-        """Return the rows of /cluster/resources, after asking the nodes about guests that are not listed as running."""
+        """Return the rows of /cluster/resources, after asking the nodes about guests and storages without a status."""
         nodes = {node for node in place.reported if place.is_online(node)}
         limit = min(until, self._tick() + live_status.SECONDS)
         answers = gather(live_status.calls(rows, nodes, self._get), limit, tick=self._tick)

@@ -9,6 +9,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.store.storage_store import Storage
+from nanny_ops.control.patching import forecast_protection
 from nanny_ops.control.patching.backup_storage import choose
 from nanny_ops.protocol.agents.policy import JobToken
 from tests.unit.control.batch_site import TEAM
@@ -47,3 +48,12 @@ def test_the_agent_gets_the_name_of_a_storage(fleet: TestClient, now: datetime) 
     assert fleet.post("/api/patches", json=order).json()["backup_storage"] == ""
     fleet.app.state.control.database.write_now(lambda tx: storage_store.put(tx, [storage("nas", 10, now)], []))
     assert fleet.post("/api/patches", json=order).json()["backup_storage"] == "nas"
+
+
+def test_without_pvestatd_a_guest_still_gets_a_backup_and_the_forecast_names_the_cause() -> None:
+    silent = {name: storage(name, 0, status="unknown", total=None) for name in ("local", "archive")}
+    assert choose(DISK, silent, None) == "archive"
+    [remark] = forecast_protection.of_disks(
+        {"scsi0": "local:100/a.qcow2", "scsi1": "archive:100/b.qcow2"}, silent
+    ).remarks
+    assert "pvestatd" in remark

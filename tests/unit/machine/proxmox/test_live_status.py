@@ -52,3 +52,16 @@ def test_an_urgent_reading_leaves_slow_data_to_the_next_one() -> None:
     assert "cluster/ha/status/current" in urgent
     reader.read(order())
     assert "nodes/pve1/disks/list" in api.take_asked()
+
+
+def test_without_pvestatd_the_node_tells_which_storages_are_active() -> None:
+    api = Recorded()
+    others = [row for row in api.answers["cluster/resources"] if row["type"] != "storage"]
+    recorded = [row for row in WITHOUT_PVESTATD if row["type"] == "storage" and row["status"] == "unknown"]
+    api.answers["cluster/resources"] = [*others, *(row | {"node": "pve1"} for row in recorded)]
+    api.answers["nodes/pve1/storage"] = [
+        {"storage": "local", "active": 1, "used": 5, "total": 9},
+        {"storage": "local-btrfs", "active": 0, "used": 0, "total": 0},
+    ]
+    found = {row["storage"]: (row["status"], row["total"]) for row in reader_of(api).read(order()).values["storages"]}
+    assert found == {"local": ("available", 9), "local-btrfs": ("unknown", None)}
