@@ -32,6 +32,7 @@ from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
 from nanny_ops.protocol.agents.realtime import PRUNE_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.prune import (
     DEFAULT_TIMEOUT,
     MAX_SNAPSHOTS,
@@ -91,6 +92,16 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     def on_result(self, tx: Tx, order: StoredOrder, result: PruneResult, now: datetime) -> None:
         """Store the outcome for each snapshot, with the reason if it was not removed."""
         _store_outcomes(tx, order, _plain(result), now)
+
+    def end_detail(self, order: StoredOrder) -> dict[str, Any]:
+        """Mark an automatic removal as planned if it was only put off, as for a snapshot that ZFS holds.
+
+        The sweep orders it again each day, and the snapshot's row has the reason, so nobody is notified.
+        """
+        if order.created_by != self.name or order.outcome not in (Outcome.BLOCKED, Outcome.PARTIAL):
+            return {}
+        has_failure = any(removal.outcome in ("failed", "refused") for removal in order.result_as(Removed).removals)
+        return {} if has_failure else {"planned": True}
 
     def to_record(self, order: StoredOrder) -> PruneRecord:
         """Return an order as its agent gets it."""

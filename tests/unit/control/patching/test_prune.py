@@ -10,6 +10,7 @@ from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.notifications import rule
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune
@@ -18,7 +19,7 @@ from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch_report import PatchReport
-from nanny_ops.protocol.prune import PruneRequest, PruneResult, Pruning, Removal
+from nanny_ops.protocol.prune import PruneRequest, PruneResult, Pruning, Removal, RemovalOutcome
 from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import from_micros
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -217,3 +218,21 @@ def test_a_backup_that_a_later_patch_removed_is_marked_as_removed(database: Data
     later = site.patch(100, told=PatchReport(removed=[backup_name(volume)]))
     row = site.one(operation_id=failed)
     assert (row.state, row.removed_by) == ("removed", later)
+
+
+@pytest.mark.parametrize(
+    ("is_automatic", "outcome", "removal", "is_planned"),
+    [(True, "blocked", "left", True), (True, "partial", "failed", False), (False, "blocked", "left", False)],
+)
+def test_an_automatic_removal_that_is_put_off_notifies_nobody_and_leaves_its_reason(
+    site: Site, is_automatic: bool, outcome: str, removal: RemovalOutcome, is_planned: bool
+) -> None:
+    site.wait(hours=26)
+    [placed] = site.write(lambda tx: prune.sweep(tx, site.now)) if is_automatic else order(site, keep=2).orders
+    site.write(lambda tx: leases.acknowledge(tx, A1, placed.id, Ack(state="running", claim="c"), site.now))
+    removals = [Removal(name="nanny-0", outcome=removal, reason="ZFS holds it.")]
+    said = PruneResult(outcome=outcome, removals=removals, claim="c")
+    ended, _ = site.write(lambda tx: order_service.end(tx, A1, placed.id, said, site.now, "prune"))
+    record = {"kind": "prune.ended", "detail": {"outcome": outcome, **prune.KIND.end_detail(ended)}}
+    assert rule.severity(record) == ("info" if is_planned else "failure")
+    assert "ZFS holds it." in {row.name: row for row in site.rows(vmid=100)}["nanny-0"].why
