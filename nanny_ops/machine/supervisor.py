@@ -41,7 +41,7 @@ from nanny_ops.machine.jobs.rollback_job import RollbackRun, await_starter
 from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
-from nanny_ops.machine.procedure import access
+from nanny_ops.machine.procedure import access, rebalancing
 from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
@@ -190,11 +190,12 @@ class Supervisor:
         workflow = _workflow_class(context.plan)(
             context, lambda started: self._run(context, call, started), lambda: self._resume(context, call)
         )
-        if context.plan.rehearse:
-            result = self._run_rehearsed(workflow, call, started=started)
-        else:
-            run_result = workflow.resume() if started else self._begin(workflow, job)
-            result = _result(run_result, workflow.report(run_result))
+        with rebalancing.resumed_after_crash(context):
+            if context.plan.rehearse:
+                result = self._run_rehearsed(workflow, call, started=started)
+            else:
+                run_result = workflow.resume() if started else self._begin(workflow, job)
+                result = _result(run_result, workflow.report(run_result))
         return replace(result, baseline=carrying.for_result(context))
 
     def _run_rehearsed(self, workflow: Workflow, call: Call, *, started: bool) -> JobResult:

@@ -24,6 +24,8 @@ class GuestNode:
     lock: str = ""
     #: In which state high availability wants it; empty where that does not care for it. It acts at once here.
     ha: str = ""
+    #: The mode of this node's HA manager, as ``ha-manager status`` prints it.
+    ha_mode: str = "active"
     quorate: bool = True
     can_snapshot: bool = True
     conf: dict[str, Any] = field(default_factory=lambda: {"rootfs": "fast:101/vm-101-disk-0.raw,size=4G"})
@@ -50,7 +52,9 @@ class GuestNode:
             "cluster/status": lambda: [{"type": "cluster", "quorate": int(self.quorate)}],
             f"{base}/status/current": self._status,
             f"cluster/ha/resources/ct:{self.vmid}": lambda: {"state": self.ha},
+            "cluster/ha/status/current": self._managers,
             f"{base}/config": lambda: dict(self.conf),
+            **{f"{base}/snapshot/{name}/config": lambda: dict(self.conf) for name in self.snapshots},
             f"{base}/feature": lambda: {"hasFeature": int(self.can_snapshot)},
             f"{base}/snapshot": lambda: [{"name": "current"}, *({"name": k, **v} for k, v in self.snapshots.items())],
             f"nodes/{NODE}/tasks": lambda: [{"id": self.vmid, "type": upid.split(":")[5]} for upid in self._active()],
@@ -108,6 +112,11 @@ class GuestNode:
     def _rows(self) -> list[dict[str, Any]]:
         row = {"type": "lxc", "vmid": self.vmid, "node": self.where, "status": "running" if self.running else "stopped"}
         return [{**row, "template": 1} if self.template else row] if self.where else []
+
+    def _managers(self) -> list[dict[str, Any]]:
+        modes = {"master": "active", "lrm": self.ha_mode}
+        since = "Mon Jan  5 02:00:00 2026"
+        return [{"type": kind, "node": NODE, "status": f"{NODE} ({mode}, {since})"} for kind, mode in modes.items()]
 
     def _status(self) -> dict[str, Any]:
         status: dict[str, Any] = {"status": "running" if self.running else "stopped", "uptime": 5 * self.running}

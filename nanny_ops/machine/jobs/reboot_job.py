@@ -201,7 +201,9 @@ class RebootRun:
     def _reboot_guest(self, guest: Guest) -> None:
         """Reboot a guest, and journal how far that got. Raises ProxmoxError if nothing was begun."""
         status = power.ready(self.api, guest)
-        start_check.check_ha(self.api, guest, status)
+        # In any other state, HA would not keep it running after the reboot.
+        if obstacle := start_check.ha_obstacle(self.api, self.api, guest, status, states=("started",)):
+            raise ProxmoxError(obstacle)
         start_check.check_node(self.api, guest)
         if guest.kind == "qemu":
             self.journal.note(vm_signs=vm_boot.read_signs(self.api, guest, status, self.neighbours))
@@ -226,6 +228,9 @@ class RebootRun:
         except ProxmoxError as error:
             if not self._started.exists():
                 raise
+            if error.details.get("was_shut_down"):  # and its state is unknown, or somebody else has started it
+                self.journal.note(reboot_problem=plain(error.message[:500]), left_stopped=True)
+                return
             if error.details.get("lock"):  # a backup began just after the check, and the shutdown was refused
                 pending_start.remove(self._starts, guest.vmid)
                 raise

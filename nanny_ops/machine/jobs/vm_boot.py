@@ -14,6 +14,7 @@ from nanny_ops.errors import GuestAgentError, GuestStopped, ProxmoxError
 from nanny_ops.machine.procedure import start_check
 from nanny_ops.machine.procedure.job_facts import Knock, VmSigns
 from nanny_ops.machine.proxmox.guest_location import Guest
+from nanny_ops.machine.proxmox.row import with_fields
 from nanny_ops.machine.proxmox.task import Api, Pace
 from nanny_ops.machine.system.address import is_usable
 from nanny_ops.machine.system.neighbour import Neighbours
@@ -78,12 +79,13 @@ def _own_addresses(api: Api, guest: Guest, neighbours: Neighbours) -> list[str]:
     cards = [_CARD.search(str(value)) for key, value in conf.items() if re.fullmatch(r"net\d+", key)]
     bridges = {card[1].lower(): card[2] for card in cards if card}
     try:
-        interfaces = api.get(f"{guest.path}/agent/network-get-interfaces")["result"]
-    except GuestAgentError:  # its configuration may forbid the command; the counters remain as evidence
+        answer = api.get(f"{guest.path}/agent/network-get-interfaces") or {}
+    except ProxmoxError:  # the agent may forbid or lack the command; the counters remain as evidence
         return []
     addresses = []
-    for interface in interfaces:
-        bridge = bridges.get(str(interface.get("hardware-address")).lower())
+    # The result may also be the agent's error in place of a list.
+    for interface in with_fields(answer.get("result"), "hardware-address"):
+        bridge = bridges.get(str(interface["hardware-address"]).lower())
         address = _first_ipv4(interface)
         if bridge and address and neighbours.is_on(bridge, address):
             addresses.append(str(address))
@@ -91,8 +93,8 @@ def _own_addresses(api: Api, guest: Guest, neighbours: Neighbours) -> list[str]:
 
 
 def _first_ipv4(interface: Mapping[str, Any]) -> IPv4Address | None:
-    for row in interface.get("ip-addresses") or []:
-        text = str(row.get("ip-address"))
+    for row in with_fields(interface.get("ip-addresses"), "ip-address"):
+        text = str(row["ip-address"])
         if is_usable(text):
             with suppress(ValueError):
                 return IPv4Address(text)

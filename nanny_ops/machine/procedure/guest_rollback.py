@@ -22,7 +22,7 @@ from nanny_ops.errors import (
 )
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
-from nanny_ops.machine.procedure import failed_rollback
+from nanny_ops.machine.procedure import failed_rollback, start_check
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -31,10 +31,10 @@ from nanny_ops.machine.proxmox.guest_location import status_anywhere
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Upid
+from nanny_ops.protocol.pve.protection import HA_AT_REST
 
-#: States in which the HA manager keeps a guest stopped, and those in which it does not move or wait for one.
+#: States in which the HA manager keeps a guest stopped.
 HA_STOPPED = ("stopped", "disabled")
-HA_AT_REST = ("", "started", "ignored", ha.FAILED, *HA_STOPPED)
 #: Seconds within which the job's own request to stop an HA guest is made.
 HA_STOP = 60
 #: Attempts to read a guest after a failed task, and seconds between them.
@@ -98,15 +98,14 @@ class GuestRollback:
         """
         api, guest = self.pve.api, self.pve.find()
         self._await_free(guest, busy_seconds)
-        self._check_quorum()
-        self._check_storages(guest)
-        snapshot.check_newest(api, guest, self.name)
+        start_check.check_quorum(api, guest, self.pmxcfs)
+        self._check_snapshot(guest)
         status = power.current(api, guest)
         self._check_volumes(guest, status)
         if not self.revives:
             ha.check(guest, status)
-        if ha.state(status) not in HA_AT_REST:
-            raise GuestLocked(f"The HA manager is at work on the {guest} ({ha.state(status)}).")
+        if obstacle := start_check.ha_obstacle(api, self.root, guest, status, states=(*HA_AT_REST, ha.FAILED)):
+            raise GuestLocked(obstacle)
 
     def run(self, *, must_run: bool) -> None:
         """Stop the guest and roll it back, or follow the task that does so already.
@@ -165,31 +164,28 @@ class GuestRollback:
             elif not snapshot.clear_own_lock(api, guest, self.root):
                 raise
 
-    def _check_quorum(self) -> None:
-        try:
-            is_quorate = quorum.is_quorate(self.pve.api, self.pmxcfs)
-        except ProxmoxForbidden:  # without quorum the task cannot set its lock, and so changes no disk
-            return
-        if not is_quorate:
-            raise NoQuorum("The cluster has no quorum, so guests can neither be rolled back nor started.")
-
-    def _check_storages(self, guest: Guest) -> None:
-        """Raise ProxmoxError if a storage of the guest is inactive; the task would find that only after the stop."""
-        api = self.pve.api
-        for storage in snapshot.storages_of(guest, api.get(f"{guest.path}/config") or {}):
-            path = f"nodes/{guest.node}/storage/{storage}/status"
-            try:
-                status = api.get(path)
-            except ProxmoxForbidden:
-                status = self.root.get(path)
-            if not (status or {}).get("active"):
-                raise ProxmoxError(f"Storage {storage} is not active on {guest.node}; see 'pvesm status'.")
+    def _check_snapshot(self, guest: Guest) -> None:
+        """Raise RollbackUnsafe if the snapshot is gone or incomplete. Raises SnapshotInTheWay, ProxmoxError."""
+        states = {found.name: found.state for found in snapshot.list_snapshots(self.pve.api, guest)}
+        if self.name not in states:
+            raise RollbackUnsafe(f"The {guest} has no snapshot {self.name} any more.")
+        if states[self.name]:
+            raise RollbackUnsafe(f"Snapshot {self.name} is incomplete, since its creation or removal has failed.")
+        snapshot.check_newest(self.pve.api, guest, self.name)
 
     def _check_volumes(self, guest: Guest, status: dict[str, Any]) -> None:
-        """Raise RollbackUnsafe if the snapshot is incomplete, or if the task would lose a volume or miss one."""
+        """Raise RollbackUnsafe if a volume would be lost or missed, and ProxmoxError if a storage is not active."""
         api = self.pve.api
-        if any(found.name == self.name and found.state for found in snapshot.list_snapshots(api, guest)):
-            raise RollbackUnsafe(f"Snapshot {self.name} is incomplete, since its creation or removal has failed.")
+        conf = api.get(f"{guest.path}/snapshot/{self.name}/config") or {}  # the rollback restores it
+        # A guest that runs has to start again. One that is down is no worse off without its ISO image or hook script.
+        is_running = status.get("status") == "running"
+        volumes = start_check.needed_volumes(conf) if is_running else snapshot.disks_of(guest, conf)
+        start_check.check_storages(api, self.root, guest, volumes)
+        if missing := start_check.missing_file(api, self.root, guest, volumes):
+            raise RollbackUnsafe(
+                f"The {guest} would not start after the rollback, since its snapshot needs the file {missing}. Put "
+                "that file back; or stop the guest, roll it back, and remove the file from its configuration."
+            )
         if status.get("status") == "stopped" and (advice := thin_pool.lost_volume_advice(api, guest, self.name)):
             raise RollbackUnsafe(f"A rollback needs all volumes of the {guest}. {advice}")
         if obstacle := thin_pool.rollback_obstacle(api, guest):

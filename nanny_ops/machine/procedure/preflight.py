@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxGone, ProxmoxUnauthorized
-from nanny_ops.machine.procedure import storage_room
+from nanny_ops.machine.procedure import start_check, storage_room
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
@@ -12,7 +12,7 @@ from nanny_ops.machine.proxmox import ha, power, quorum
 from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.pve.protection import HA_AT_REST, HA_STANDSTILL
+from nanny_ops.protocol.pve.protection import HA_STANDSTILL
 
 #: Seconds to wait for a busy guest.
 BUSY = 300.0
@@ -67,20 +67,20 @@ def _await_ha(context: JobContext, pve: PveGuest) -> None:
     """Wait until HA would stop and start the guest for a rollback, if the order may need one. Raises StepFailed."""
     if context.plan.rollback != "auto" or context.plan.clone_only:
         return
+    status = pve.status()
+    if not ha.manages(status) or not storage_room.will_get_snapshot(context, pve):
+        return
     until = context.pace.tick() + ha.ROUNDS
-    while (state := ha.state(pve.status())) not in HA_AT_REST:
-        if not storage_room.will_get_snapshot(context, pve):
-            return
-        if state in HA_STANDSTILL or context.pace.tick() >= until:
-            cause = HA_STANDSTILL.get(state, "The HA manager is at work on it.")
+    while obstacle := start_check.ha_obstacle(pve.api, context.root, pve.find(), status):
+        if ha.state(status) in HA_STANDSTILL or context.pace.tick() >= until:
             raise StepFailed(
                 Outcome.BLOCKED,
-                f"Guest {pve.vmid} could not be rolled back while its HA state is '{state}'. {cause} "
-                "Nothing was changed.",
+                f"Guest {pve.vmid} could not be rolled back. {obstacle} Nothing was changed.",
                 says_unchanged=True,
                 end=StepEnd.NODE_NOT_READY,
             )
         context.wait(5)
+        status = pve.status()
 
 
 def _without_api(context: JobContext) -> str:

@@ -19,7 +19,7 @@ from nanny_ops.errors import (
     SnapshotImpossible,
     TaskUnfinished,
 )
-from nanny_ops.machine.procedure import preflight, protection_check, storage_room
+from nanny_ops.machine.procedure import preflight, protection_check, start_check, storage_room
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
@@ -110,7 +110,7 @@ def _passing_cause(error: ProxmoxError) -> StepEnd | None:
     if isinstance(error, (ProxmoxUnreachable, NoQuorum)):
         return StepEnd.NODE_NOT_READY
     said = f"{error.details.get('exit_status')} {error.details.get('reason')}"
-    if error.details.get("is_offline") or storage_room.OFFLINE.search(said):
+    if error.details.get("is_offline") or start_check.OFFLINE.search(said):
         return StepEnd.NODE_NOT_READY
     return None
 

@@ -5,6 +5,8 @@ it, which would cut dpkg off. Later versions of pve-ha-manager have the flag ``a
 is set by default. Only that flag is touched: the cluster's option is shared with the jobs of other nodes.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden
@@ -57,6 +59,16 @@ def resume(context: JobContext) -> None:
         context.notes.append(f"The guest is still exempt from HA's rebalancing; run '{command}'. {problem}")
     else:
         context.remember(rebalancing_paused=False)
+
+
+@contextmanager
+def resumed_after_crash(context: JobContext) -> Iterator[None]:
+    """Set the flag again if the job crashes, as on a full disk of the node; no other supervisor follows a crash."""
+    try:
+        yield
+    except Exception:
+        resume(context)
+        raise
 
 
 def _movable_resource(pve: PveGuest, guest: Guest) -> dict[str, Any] | None:

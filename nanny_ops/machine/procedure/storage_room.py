@@ -3,13 +3,11 @@
 ``df`` in a guest knows nothing of a thin pool or a sparse file below it, and a pool that fills up stops all its guests.
 """
 
-import re
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any
 
 from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.procedure import start_check
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -25,8 +23,6 @@ from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
 
 #: Free bytes from which a storage is taken to have room for any update, so that the script is not told of it.
 AMPLE = 32 * 1024**3
-#: Proxmox VE's words for a storage that it cannot use at the moment.
-OFFLINE = re.compile(r"storage '\S+' is not online|(?:could not|unable to) activate storage")
 
 
 @dataclass(frozen=True)
@@ -50,7 +46,7 @@ def check(context: JobContext, pve: PveGuest) -> None:
         if room is None:
             continue
         if not room.is_active:
-            raise _not_ready(f"Storage {name} of the {guest} is offline or disabled; see 'pvesm status'.")
+            raise _not_ready(start_check.describe_inactive(guest, name))
         setup = StorageSetup.of(options.get(name, {"storage": name}))
         needed = setup.room_for_patch(guest.kind, room.total, is_written=name in written, has_snapshot=gets_snapshot)
         if room.free < needed:
@@ -73,12 +69,12 @@ def will_get_snapshot(context: JobContext, pve: PveGuest) -> bool:
 
 def read(context: JobContext, pve: PveGuest, storage: str) -> Room | None:
     """Return the room on a storage; None, with a note, if it is unknown."""
-    with suppress(ProxmoxError):  # this call probes all storages of the node, so one sleeping share makes it time out
-        status: Mapping[str, Any] = pve.api.get(f"nodes/{pve.node}/storage/{storage}/status")
-        if status.get("active") == 0:
+    with suppress(ProxmoxError):
+        state = start_check.read_storage(pve.api, context.root, Guest(pve.node, context.job.guest, pve.vmid), storage)
+        if not state.is_active:
             return Room(0, 0, is_active=False)
-        if status.get("avail") is not None:
-            return Room(to_int(status["avail"]), to_int(status.get("total")))
+        if state.free is not None:
+            return Room(state.free, state.total)
     with suppress(ProxmoxError):
         for row in pve.api.get("cluster/resources", type="storage"):
             if (row.get("node"), row.get("storage")) == (pve.node, storage) and (total := to_int(row.get("maxdisk"))):

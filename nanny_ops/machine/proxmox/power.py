@@ -197,6 +197,7 @@ def _start_again(api: Api, guest: Guest, pace: Pace) -> None:
     try:
         start(api, guest, pace=pace)
     except ProxmoxError as error:
+        error.details = {**error.details, "was_shut_down": True}
         raise _left_stopped(api, guest, error) from error
 
 

@@ -210,9 +210,10 @@ def storage_options(api: Api) -> dict[str, Mapping[str, Any]]:
 
 
 def disks_of(guest: Guest, conf: Mapping[str, Any]) -> list[str]:
-    """Return the volumes with their options that a snapshot holds; bind mounts and CD drives are none."""
+    """Return the volumes with their options that a snapshot holds; bind mounts, devices and CD drives are none."""
     keys = ("rootfs", "mp") if guest.kind == "lxc" else ("scsi", "virtio", "sata", "ide", "efidisk", "tpmstate")
     volumes = [str(value) for key, value in conf.items() if key.rstrip("0123456789") in keys]
+    volumes = [volume for volume in volumes if not volume.startswith("/")]  # the path of a USB disk ends with "-0:0"
     return [volume for volume in volumes if ":" in volume.partition(",")[0] and "media=cdrom" not in volume.split(",")]
 
 
@@ -248,7 +249,7 @@ def delete(
         if _MISSING.search(text):
             return ""
         if has_ended(error):
-            _unlock_after(error, api, guest, root)
+            _unlock_after(error, api, guest, name, root)
         elif "upid" in error.details:
             message = f"{error.message} The {guest} is locked until that task has succeeded. {_how_to_unlock(guest)}"
             raise GuestLeftLocked(message, **error.details) from error
@@ -256,14 +257,17 @@ def delete(
     return end.upid.text
 
 
-def clear_own_lock(api: Api, guest: Guest, root: RootApi = ROOT) -> bool:
+def clear_own_lock(api: Api, guest: Guest, root: RootApi = ROOT, *, just_failed: str = "") -> bool:
     """Remove the lock that a failed or killed task has left with one of our snapshots; return whether there was one.
 
-    Raises MachineError.
+    A lock does not name its task, so it counts as ours only if all unfinished snapshots are, or if the removal of
+    ``just_failed`` has just left that one unfinished. Raises MachineError.
     """
     if current(api, guest).get("lock") not in LOCKS:
         return False
-    if not any(snapshot.own and snapshot.state for snapshot in list_snapshots(api, guest)):
+    unfinished = {snapshot.name: snapshot.own for snapshot in list_snapshots(api, guest) if snapshot.state}
+    are_all_ours = bool(unfinished) and all(unfinished.values())
+    if not are_all_ours and just_failed not in unfinished:
         return False
     if running_task(root, guest):  # a token may not see the tasks of other users
         return False
@@ -283,12 +287,14 @@ def _check_not_held(api: Api, guest: Guest, name: str) -> None:
         )
 
 
-def _unlock_after(failure: ProxmoxError, api: Api, guest: Guest, root: RootApi) -> None:
+def _unlock_after(failure: ProxmoxError, api: Api, guest: Guest, name: str, root: RootApi) -> None:
     """Remove the lock of a failed removal, if it has left one. Raises GuestLeftLocked."""
+    if "lock" in failure.details:  # a task that has met a lock has set none
+        return
     try:
-        clear_own_lock(api, guest, root)
-        if current(api, guest).get("lock") != "snapshot-delete" or "lock" in failure.details:
-            return  # a task that has met a lock has set none
+        clear_own_lock(api, guest, root, just_failed=name)
+        if current(api, guest).get("lock") != "snapshot-delete":
+            return
         problem = ""
     except MachineError as error:
         problem = f" It could not be unlocked: {error.message}"

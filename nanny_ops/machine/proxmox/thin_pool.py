@@ -151,7 +151,8 @@ def _exists(api: Api, guest: Guest, storage: str, volume: str) -> bool:
     """Return whether a storage has a volume; only root's list proves that it has not, since a token's is filtered."""
     for reader in (api, Pvesh()):
         with suppress(ProxmoxForbidden):
-            rows = reader.get(f"nodes/{guest.node}/storage/{storage}/content", vmid=guest.vmid) or []
+            # The filter 'vmid' goes by a volume's name, and would hide a disk that was taken over from another guest.
+            rows = reader.get(f"nodes/{guest.node}/storage/{storage}/content") or []
             if any(row.get("volid") == f"{storage}:{volume}" for row in rows):
                 return True
     return False

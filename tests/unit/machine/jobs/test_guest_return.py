@@ -370,3 +370,38 @@ def test_only_a_cards_own_address_on_a_network_of_the_node_is_contacted(
     rig.guest.behaviour.interfaces = {"docker0": ["192.0.2.99/24"]}
     rig.reboot()
     assert set(rig.network.knocked) == knocked
+
+
+def test_a_sleeping_share_of_other_guests_keeps_no_guest_from_its_reboot(tmp_path: Path) -> None:
+    rig = Rig(tmp_path)
+
+    def time_out(_method: str, path: str) -> None:
+        if "/storage/" in path and path.endswith("/status"):
+            raise ProxmoxUnreachable("timed out")
+
+    rig.pve.before_request = time_out
+    assert rig.reboot().end == StepEnd.DONE
+
+
+def test_a_container_that_is_locked_between_shutdown_and_start_is_not_called_untouched(tmp_path: Path) -> None:
+    rig = Rig(tmp_path)
+
+    def lock_and_fall_silent(_method: str, path: str) -> None:
+        if path.endswith("/status/start"):
+            rig.pve.state.update(VMID, lock="backup")
+        elif rig.guest.lock and path.endswith("/status/current"):
+            raise ProxmoxUnreachable("pvesh does not answer.")
+
+    rig.pve.before_request = lock_and_fall_silent
+    assert rig.reboot(200).end == StepEnd.OUT_OF_SIGHT
+    assert rig.pending == [VMID]
+
+
+def test_a_machine_whose_agent_cannot_list_its_addresses_is_rebooted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rig = Rig(tmp_path, "qemu")
+    failure = {"result": {"error": {"class": "CommandNotFound", "desc": "The command has not been found"}}}
+    get = rig.api.get
+    monkeypatch.setattr(rig.api, "get", lambda path, **how: failure if "interfaces" in path else get(path, **how))
+    assert rig.reboot().end == StepEnd.DONE

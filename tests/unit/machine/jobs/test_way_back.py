@@ -28,6 +28,7 @@ from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.snapshot import description
 from tests.fakes.guest_node import GuestNode
+from tests.fakes.proxmox import refused
 from tests.fakes.simulated_pve import Direct
 from tests.fakes.zfs import Zfs
 from tests.unit.lab.pve.pretended import ADMIN
@@ -108,10 +109,10 @@ def node(tmp_path: Path) -> Node:
     return Node(tmp_path)
 
 
-def failure_of(context: JobContext) -> str:
+def failure_of(context: JobContext, end: StepEnd = StepEnd.ROLLBACK_FAILED) -> str:
     with pytest.raises(StepFailed) as caught:
         rollback.roll_back(context)
-    assert caught.value.end is StepEnd.ROLLBACK_FAILED
+    assert caught.value.end is end
     return caught.value.problem.reason
 
 
@@ -280,7 +281,7 @@ def test_a_patch_that_loses_the_api_after_its_rollback_leaves_start_and_check_fo
 
 def test_a_guest_that_moves_before_the_rollback_of_its_patch_is_not_called_unchanged(node: Node) -> None:
     node.guests[SHARED].node = "pve2"
-    assert "nanny-ops snapshot rollback nanny-1" in failure_of(node.patch(SHARED))
+    assert "nanny-ops snapshot rollback nanny-1" in failure_of(node.patch(SHARED), StepEnd.BROKEN_AND_MOVED)
 
 
 @pytest.mark.process
@@ -320,3 +321,57 @@ def test_a_patch_records_a_lock_that_it_cannot_remove(node: Node) -> None:
     with pytest.raises(ProxmoxError):
         protection.release(context, needless=True)
     assert "'pct unlock 102'" in context.journal.facts.lock_left
+
+
+@pytest.mark.parametrize(("is_offline", "outcome"), [(False, "ok"), (True, "blocked")])
+def test_a_sleeping_share_of_other_guests_keeps_no_guest_from_its_rollback(
+    node: Node, is_offline: bool, outcome: str
+) -> None:
+    def answer(_method: str, path: str) -> None:
+        if "/storage/" in path and path.endswith("/status"):
+            refuse()
+        if is_offline and path.endswith("/content"):
+            raise refused(500, "storage 'pool' is not online", path)
+
+    node.pve.before_request = answer
+    assert node.order_rollback(SHARED).outcome == outcome
+
+
+def test_a_running_machine_whose_iso_is_gone_is_not_stopped_for_a_rollback(tmp_path: Path) -> None:
+    node = Node(tmp_path, "qemu")
+    node.guests[SHARED].snapshots[SNAPSHOTS[SHARED]]["ide2"] = "local:iso/gone.iso,media=cdrom"
+    assert node.order_rollback(SHARED).outcome == "refused"
+    assert SHARED in node.pve.running()
+    node.pve.stop(SHARED)
+    assert node.order_rollback(SHARED).outcome == "ok"
+
+
+def test_ha_gets_no_request_while_it_would_not_carry_that_out(node: Node) -> None:
+    node.put_under_ha()
+    node.pve.state.ha_maintenance.add("pve1")
+    assert node.order_rollback(SHARED).outcome == "blocked"
+    assert node.pve.done("hastop") == []
+
+
+def test_a_guest_is_not_stopped_for_a_snapshot_that_is_gone(node: Node) -> None:
+    node.put_under_ha()
+    node.guests[SHARED].snapshots.clear()
+    failure_of(node.patch(SHARED))
+    assert node.pve.done("hastop") == []
+
+
+def test_the_lock_of_another_snapshot_stays_although_ours_is_unfinished_too(node: Node) -> None:
+    node.pve.snapshot(ON_ZFS, "mine")
+    for name in (HELD, "mine"):
+        node.guests[ON_ZFS].snapshots[name]["snapstate"] = "delete"
+    node.pve.state.update(ON_ZFS, lock="snapshot-delete")
+    assert node.prune(ON_ZFS).outcome == "blocked"
+    assert node.guests[ON_ZFS].lock == "snapshot-delete"
+
+
+def test_the_lock_of_our_failed_removal_goes_although_another_snapshot_is_unfinished(node: Node) -> None:
+    node.pve.snapshot(ON_ZFS, "mine")
+    node.guests[ON_ZFS].snapshots["mine"]["snapstate"] = "delete"
+    node.guests[ON_ZFS].behaviour.held_snapshots.add(HELD)
+    assert node.prune(ON_ZFS).removals[0].outcome == "failed"
+    assert node.guests[ON_ZFS].lock == ""

@@ -28,7 +28,7 @@ def node(kind: str, free: int, **options: Any) -> Recorded:
     api = Recorded().say("cluster/resources", [{"type": kind, "vmid": 101, "node": "pve1"}, pool])
     api.say("storage", [{"storage": "pool", **options}, {"storage": "pbs", "type": "pbs"}])
     api.say(f"nodes/pve1/{kind}/101/config", VM if kind == "qemu" else {"rootfs": "pool:101/disk.raw,size=90G"})
-    api.say("nodes/pve1/storage/isos/status", {"avail": 0})
+    api.say("nodes/pve1/storage/isos/status", {"avail": 0}).say("nodes/pve1/storage/pool/content", [])
     return api.say(STATUS, {"avail": free * GIB, "total": 2048 * GIB})
 
 

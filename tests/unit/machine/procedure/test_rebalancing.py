@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.errors import NoQuorum
+from nanny_ops.machine.procedure import rebalancing
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.guest_node import NODE, GuestNode
@@ -27,7 +28,7 @@ class Rebalancing(GuestNode):
             return {"crs": {"ha": "dynamic", "ha-auto-rebalance": self.option}}
         if path == "cluster/ha/status/current":
             row = {"type": "service", "sid": "ct:101", "node": NODE, "state": "started"}
-            return [row if self.flag is None else row | {"auto-rebalance": self.flag}]
+            return [*super().get(path), row if self.flag is None else row | {"auto-rebalance": self.flag}]
         return super().get(path, **parameters)
 
     def put(self, path: str, /, **parameters: Any) -> Any:
@@ -92,3 +93,13 @@ def test_a_flag_that_cannot_be_set_again_is_reported_with_its_command(tmp_path: 
     workflow = Play(tmp_path, node=node).workflow()
     notes = workflow.report(workflow.run()).notes
     assert any("ha-manager set ct:101 --auto-rebalance 1" in note for note in notes)
+
+
+def test_a_job_that_crashes_sets_the_flag_again(tmp_path: Path) -> None:
+    node = Rebalancing()
+    context = Play(tmp_path, node=node).context()
+    rebalancing.pause(context)
+    assert node.flag == 0
+    with pytest.raises(OSError, match="full"), rebalancing.resumed_after_crash(context):
+        raise OSError("The disk is full.")
+    assert node.flag == 1

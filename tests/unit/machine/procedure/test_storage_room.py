@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxUnreachable
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import disk_space
-from nanny_ops.machine.proxmox import thin_pool
+from nanny_ops.machine.proxmox import snapshot, thin_pool
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
@@ -22,6 +22,7 @@ MIB, GIB = 1 << 20, 1 << 30
 PREFER = Plan(protect="prefer-snapshot")
 GUEST = Guest("pve1", "lxc", 101)
 ROOMY = {"lv_size": 500 * GIB, "used": 400 * GIB, "metadata_size": GIB, "metadata_used": 800 * MIB}
+DEAD = "old timestamp - dead?"
 LVCREATE = "'lvcreate -kn -n vm-101-disk-0 -s pve/snap_vm-101-disk-0_nanny-1'"
 
 
@@ -94,6 +95,9 @@ def failing(path: str, error: ProxmoxError) -> Any:
         pytest.param(PREFER, GuestNode(ha="freeze"), StepEnd.NODE_NOT_READY, id="frozen HA"),
         pytest.param(PREFER, GuestNode(ha="error"), StepEnd.NODE_NOT_READY, id="HA in error"),
         pytest.param(PREFER, GuestNode(ha="migrate"), StepEnd.NODE_NOT_READY, id="HA at work"),
+        pytest.param(PREFER, GuestNode(ha="started", ha_mode=DEAD), StepEnd.NODE_NOT_READY, id="a dead HA manager"),
+        pytest.param(PREFER, GuestNode(ha="started", ha_mode="detected time drift!"), "", id="HA with another time"),
+        pytest.param(PREFER, ThinNode(kind="linstor", pool={"lv_size": 0, "used": 0}), "", id="no figures"),
         pytest.param(Plan(), GuestNode(ha="freeze"), "", id="frozen HA without a snapshot"),
         pytest.param(PREFER, GuestNode(ha="freeze", can_snapshot=False), "", id="frozen HA, no snapshot possible"),
         pytest.param(Plan(protect="prefer-snapshot", rollback="never"), GuestNode(ha="freeze"), "", id="no rollback"),
@@ -215,3 +219,8 @@ def test_an_update_writes_to_the_system_disks_only() -> None:
     assert system_storages("lxc", container) == ["a", "b"]
     machine = {"boot": "order=ide2;scsi1;net0", "ide2": "d:iso/a.iso,media=cdrom", "scsi0": "a:1", "scsi1": "b:2"}
     assert system_storages("qemu", machine) == ["b"]
+
+
+def test_a_device_with_a_colon_in_its_path_is_on_no_storage() -> None:
+    conf = {"scsi0": "a:1", "scsi1": "/dev/disk/by-id/usb-WD_Elements_575836-0:0,size=4T"}
+    assert snapshot.storages_of(Guest("pve1", "qemu", 101), conf) == ["a"]
