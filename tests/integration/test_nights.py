@@ -57,7 +57,7 @@ def change_row(monkeypatch: pytest.MonkeyPatch, end: StepEnd, follows: Next) -> 
     monkeypatch.setitem(step_end.TABLE, end, step_end.TABLE[end]._replace(next=follows))
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 17, 30))])
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 17, 30, 52))])
 def test_the_night_of_a_seed_keeps_both_promises(seed: int) -> None:
     assert played(draw(seed), next_night=True).broken == []
 
@@ -74,7 +74,6 @@ def test_faults_that_pass_cost_no_update_and_raise_no_alarm(name: str) -> None:
     [
         (UNDER_HA, Harm.SERVICE_FAILS),
         (PLAIN, Harm.DOES_NOT_START),
-        (WITH_VM, Harm.DOES_NOT_BOOT),
         (WITH_VM, Harm.AGENT_SILENT),
     ],
 )
@@ -88,6 +87,18 @@ def test_the_night_after_dpkg_has_stopped_installs_the_other_updates() -> None:
     night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.DPKG_STOPS}), next_night=True)
     assert night.nights == 2
     assert night.broken == []
+
+
+def test_a_guest_that_is_restarted_under_its_script_is_checked_and_patched_again() -> None:
+    restart = Fault(Trouble.MIGRATION, "wiki", 5, is_aimed=True)
+    night = played(Scenario(guests=PLAIN, faults=(restart,)))
+    assert any("[interrupted]" in line for line in night.story)
+    assert night.broken == []
+
+
+def test_only_the_kernel_is_held_back_after_a_vm_has_not_booted() -> None:
+    night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}))
+    assert night.findings == []
 
 
 def test_a_pool_that_runs_short_during_a_patch_costs_no_disk_and_is_told() -> None:

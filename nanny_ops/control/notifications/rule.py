@@ -12,11 +12,15 @@ from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.protocol.logic import step_end
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.protocol.logic import health, step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.verdict import TONES, worst
 
 Record = Mapping[str, Any]
@@ -116,9 +120,18 @@ def _is_taken_up(tx: Tx, order_id: str) -> bool:
     if order is None or parent is None or parent.kind != "rollout":
         return False
     end = patch_verdict.end_of(tx, order)
-    if end in {StepEnd.OUT_OF_SIGHT, StepEnd.BROKEN_AND_MOVED}:
+    if end in {StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED}:
+        return True
+    # A health check is also a dry run, which may fail for a mirror that is down although the services are healthy.
+    is_check = order.kind == "patch" and order.request_as(PatchSpec).dry_run_probes
+    if is_check and order.outcome not in GOOD and _is_healthy(tx, order):
         return True
     return step_end.follows(end) in {Next.FOLLOW, Next.RETRY, Next.AWAIT_LOCK}
+
+
+def _is_healthy(tx: Tx, check: StoredOrder) -> bool:
+    report = restored(patch_store.report_of(tx, check.id) or {})
+    return health.compare(report.probes, (), report.service_changes, report.watch).state == "as_before"
 
 
 def _is_known_cause(tx: Tx, target: Target, record: Record) -> bool:

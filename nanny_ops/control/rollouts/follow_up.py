@@ -6,7 +6,7 @@ from typing import assert_never
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel
-from nanny_ops.control.patching.failure import boot_failure
+from nanny_ops.control.patching.failure import boot_failure, failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import (
@@ -89,8 +89,24 @@ def _go_on(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
         _after_patch(run, target, order)
     elif target.step == "reboot":
         transition.go_to(run, target, target, "probe")
+    elif verification.report_of(run, target.orders.patch).end == StepEnd.INTERRUPTED:
+        _patch_again(run, target, order)
     else:
         transition.end(run, target, "succeeded", ended.outcome, "")
+
+
+def _patch_again(run: Run, target: Target, check: StoredOrder) -> None:
+    """Take a guest back to its patch after the check of an interrupted one, unless it is in doubt.
+
+    The next patch compares it with its state of now, and would so excuse whatever the interrupted one has broken.
+    """
+    watch = verification.report_of(run, check.id).watch
+    if watch is not None and watch.result != "healthy":
+        transition.fail(run, target, Outcome.UNHEALTHY, watch.reason)
+        return
+    failure_history.repaired(run.tx, target.place)
+    run.held_back = None
+    transition.go_to(run, target, replace(target, orders=replace(target.orders, probe="")), "patch")
 
 
 def _after_patch(run: Run, target: Target, patch: StoredOrder) -> None:
@@ -185,6 +201,8 @@ def _check(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
         _try_again(run, target, order, ended)
     elif target.step == "reboot":
         transition.go_to(run, target, target, "probe")
+    elif ended.end is StepEnd.INTERRUPTED and run.request.compares_services and retry.is_allowed(run, order):
+        transition.go_to(run, target, target, "probe", "Its patch was interrupted; its services are checked.")
     elif order.outcome in GOOD:
         _after_patch(run, target, order)
     else:

@@ -14,6 +14,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.protocol.logic.step_end import StepEnd
 
 
 def needs(target: Target) -> timedelta:
@@ -76,6 +77,8 @@ def _draft(run: Run, target: Target, machine: Candidate) -> StoredOrder:
 def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -> tuple[StoredOrder, TargetOrders]:
     """Return the patch of a target, or the dry run or the try on a clone that comes first; and its orders then."""
     child = _draft(run, target, machine)
+    if _follows_interruption(run, target):
+        child = child.with_request(replace(child.request_as(PatchSpec), repair=True))
     if _is_bound(run):
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
     if clone_search.is_open(run, target):
@@ -94,6 +97,15 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
         if not is_check:
             child = clone_search.in_place_of(second, child)
     return child, replace(orders, check=child.id) if is_check else orders
+
+
+def _follows_interruption(run: Run, target: Target) -> bool:
+    """Return whether a patch of this rollout may have left dpkg cut off, which is ours to repair."""
+    last = retry.last_attempt(run, target, target.orders.patch)
+    if last is None:
+        return False
+    order, _ = last
+    return order.request_as(PatchSpec).repair or verification.report_of(run, order.id).end == StepEnd.INTERRUPTED
 
 
 def _is_bound(run: Run) -> bool:

@@ -56,6 +56,8 @@ def last_attempt(run: Run, target: Target, order_id: str) -> tuple[StoredOrder, 
     is_check = order.kind == "patch" and order.spec.mode == "dry-run"
     if end is StepEnd.OUT_OF_SIGHT and is_check:
         return order, Next.FOLLOW
+    if end is StepEnd.INTERRUPTED:
+        return order, Next.FOLLOW
     follows = step_end.follows(end)
     if follows is Next.AWAIT_LOCK and target.step == "probe":  # ``lock`` knows only patches and reboots
         return order, Next.RETRY

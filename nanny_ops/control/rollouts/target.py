@@ -209,7 +209,7 @@ def _has_something_to_check(run: Run, target: Target, machine: Candidate) -> boo
     """Return whether an order could tell more about a target than the inventory does."""
     if rollout_order.can_probe(run.request, machine) or verification.can_compare(run, target, machine):
         return True
-    if verification.unit_probes(run, target):
+    if verification.unit_probes(run, target) or verification.was_unseen(run, target):
         return True
     # Even without a probe, a dry run shows that a guest runs programs; only a good reboot has shown that already.
     reboot = order_store.find(run.tx, target.orders.reboot)

@@ -51,7 +51,8 @@ def unit_probes(run: Run, target: Target) -> list[Probe]:
 
 def was_unseen(run: Run, target: Target) -> bool:
     """Return whether the guest left its node's sight during its patch, so that the job could not finish with it."""
-    return report_of(run, target.orders.patch).end in {StepEnd.OUT_OF_SIGHT, StepEnd.BROKEN_AND_MOVED}
+    unfinished = {StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED}
+    return report_of(run, target.orders.patch).end in unfinished
 
 
 def may_roll_back(run: Run, target: Target) -> bool:

@@ -6,6 +6,7 @@ what the job has seen                      function
 it ended before it changed anything        :func:`without_change`
 a hook or a probe failed after the script  :func:`of_failure`
 dpkg stopped, and the services work        :func:`of_stop`
+its guest went down under the script       :func:`was_interrupted`
 it has tried a rollback                    :func:`of_rollback`
 it only checked an earlier patch           :func:`of_health_check`
 =========================================  =====================
@@ -91,6 +92,13 @@ def _of_guest(context: JobContext, run_result: RunResult) -> StepEnd | None:
     if now.is_stopped or run_result.outcome in (Outcome.TARGET_STOPPED, Outcome.TARGET_LOST):
         return StepEnd.NOT_RUNNING
     return None
+
+
+def was_interrupted(context: JobContext, run_result: RunResult) -> bool:
+    """Return whether the script of a patch has ended because its guest was stopped, restarted or moved."""
+    if context.job.vmid is None or context.job.dry_run or not context.journal.facts.script_begun:
+        return False
+    return run_result.outcome in (Outcome.TARGET_LOST, Outcome.TARGET_STOPPED, Outcome.TARGET_UNKNOWN)
 
 
 def of_failure(failure: RunResult) -> StepEnd:

@@ -241,6 +241,8 @@ class Workflow:
         """Return the result with the end of the job, and record that for the report."""
         context = self.context
         end: StepEnd | None = _final_end(run_result)
+        if end is StepEnd.FAILED and ending.was_interrupted(context, run_result):
+            end = StepEnd.INTERRUPTED
         if context.plan.verifies and context.job.dry_run and context.probes:
             end = ending.of_health_check(context)
         context.remember(end=end.value if end else "")

@@ -67,6 +67,9 @@ class StepEnd(StrEnum):
     # The target was changed, and its health is in doubt.
     #: The node lost sight of the guest before it had checked it: the guest moved, or Proxmox VE did not answer.
     OUT_OF_SIGHT = "out_of_sight"
+    #: The guest was stopped or restarted under the script, as by a migration, so dpkg may have been cut off. If the
+    #: check finds it as healthy as before, it is patched again, with a repair first.
+    INTERRUPTED = "interrupted"
     #: A probe fails so soon after the reboot that its service may still be starting.
     STILL_STARTING = "still_starting"
     #: The virtual machine serves after its reboot, but its guest agent is silent, so it cannot be checked.
@@ -154,6 +157,7 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.INSTALLATION_STOPPED_LATE: Row(Change.HALF_INSTALLED, Next.FAIL),
     # Doubt never rolls back. The snapshot is kept, and the report asks for a person.
     StepEnd.OUT_OF_SIGHT: Row(Change.IN_DOUBT, Next.CHECK),
+    StepEnd.INTERRUPTED: Row(Change.IN_DOUBT, Next.CHECK),
     StepEnd.STILL_STARTING: Row(Change.IN_DOUBT, Next.CHECK),
     StepEnd.AGENT_SILENT: Row(Change.IN_DOUBT, Next.FAIL),
     StepEnd.FAILED: Row(Change.IN_DOUBT, Next.FAIL),

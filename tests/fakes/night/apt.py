@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import json
+import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
@@ -93,7 +94,7 @@ class Apt:
                 self._leave(name, why)
                 continue
             plan.append(name)
-            if self._has("versions") and f"{name}={NEW}" not in self._list("versions"):
+            if self._has("versions") and f"{name}={_published(name, NEW)}" not in self._list("versions"):
                 self._note("untested", name=name)
         return plan
 
@@ -102,7 +103,7 @@ class Apt:
             return "excluded"
         if self._has("only") and name not in self._list("only"):
             return "not_selected"
-        if not self._has("versions") or f"{name}={NEW}" in self._list("versions"):
+        if not self._has("versions") or f"{name}={_published(name, NEW)}" in self._list("versions"):
             return ""
         if {name, "*"}.isdisjoint(self._list("untested")):
             return "newer_than_tested"
@@ -127,7 +128,7 @@ class Apt:
         self._note_if_known("no_network")
         self._report_state(may_restart=b"no_network" not in self.script)
         self._note("ended", how="partial")
-        missing = ", ".join(f"{name} {NEW} ({UNRESOLVED})" for name in plan)
+        missing = ", ".join(f"{name} {_published(name, NEW)} ({UNRESOLVED})" for name in plan)
         self._exit(4, f"done, but not downloaded, so not installed: {missing}", [])
 
     async def _install(self, plan: list[str]) -> None:
@@ -191,7 +192,9 @@ class Apt:
             self._report_inventory()
 
     def _report_inventory(self) -> None:
-        rows = [f"{name} {version} amd64 - - - " for name, version in self.guest.disk.versions.items()]
+        rows = [
+            f"{name} {_published(name, version)} amd64 - - - " for name, version in self.guest.disk.versions.items()
+        ]
         digest = hashlib.sha256(repr(rows).encode()).hexdigest()
         if [digest] != self._list("inventory"):
             self._note("installed", rows=rows)
@@ -223,7 +226,7 @@ class Apt:
         self._exit(6, f"dpkg was interrupted: {damage}. {advice}", listed)
 
     def _leave(self, name: str, why: str) -> None:
-        self._note("left", name=name, old_version=OLD, version=NEW, why=why, security=name == LIBRARY)
+        self._note("left", **_update_of(name), why=why, security=name == LIBRARY)
 
     def _has(self, option: str) -> bool:
         return any(word.partition("=")[0] == f"--{option}" for word in self.arguments)
@@ -239,9 +242,18 @@ class Apt:
         self.run.stdout += f"{line}\n".encode()
 
     def _exit(self, code: int, reason: str, listed: list[str]) -> None:
-        change = {"version": NEW, "old_version": OLD, "action": "upgrade", "repository": "trixie", "size": 400_000}
-        self._print(json.dumps([{"name": name, "security": name == LIBRARY, **change} for name in listed]))
+        change = {"action": "upgrade", "repository": "trixie", "size": 400_000}
+        self._print(json.dumps([{**_update_of(name), "security": name == LIBRARY, **change} for name in listed]))
         if reason:
             self.run.stderr += f"apt.sh: {reason}\n".encode()
         self.run.code = code
         raise _Exit
+
+
+def _published(name: str, version: str) -> str:
+    """Return a version as apt shows it. As in Debian, only the packages of one source have the same."""
+    return f"{version}-{zlib.crc32(name.encode()) % 1000}"
+
+
+def _update_of(name: str) -> dict[str, str]:
+    return {"name": name, "old_version": _published(name, OLD), "version": _published(name, NEW)}
