@@ -213,21 +213,27 @@ def _written(job: Job) -> bytes:
     if not isinstance(job, ScriptJob):
         return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
     del order["script"]
-    for hook in (order["plan"] or {}).get("hooks", []):
-        del hook["script"]
-    added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
-    added |= {"clone_only": False, "carried": None, "after_rollback": False}
-    for name, default in added.items():
-        if job.plan is not None and order["plan"][name] == default:
-            del order["plan"][name]
-    upgrade = (order["plan"] or {}).get("release_upgrade")
-    if upgrade and not upgrade["wait_for_repair_seconds"]:
-        del upgrade["wait_for_repair_seconds"]
+    if job.plan is not None:
+        _shorten_plan(order["plan"])
     if job.output == "packages":
         del order["output"]
     if job.images is None:
         del order["images"]
     return json.dumps(order, sort_keys=True).encode()
+
+
+def _shorten_plan(plan: dict[str, Any]) -> None:
+    """Remove the scripts of a plan's hooks, and those later fields that have their defaults."""
+    for hook in plan["hooks"]:
+        del hook["script"]
+    added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
+    added |= {"clone_only": False, "carried": None, "after_rollback": False}
+    for name, default in added.items():
+        if plan[name] == default:
+            del plan[name]
+    upgrade = plan.get("release_upgrade")
+    if upgrade and not upgrade["wait_for_repair_seconds"]:
+        del upgrade["wait_for_repair_seconds"]
 
 
 def _unknown_options(stored: Any, known: Any) -> Iterator[str]:
