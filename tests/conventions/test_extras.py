@@ -28,6 +28,8 @@ BROUGHT = {"fastapi": {"starlette"}, "jinja2": {"markupsafe"}, "pydantic": {"pyd
 #: Files, or functions in them, that are used only where another library is, too.
 LOADED_BY = {
     "nanny_ops/lab/pytest_plugin.py": "pytest",
+    # Imported only by the schedulers of agent and control plane.
+    "nanny_ops/protocol/logic/timers.py": "apscheduler",
     # Run by the system's Python.
     "nanny_ops/machine/ebpf/bcc_runner.py": "bcc",
     # Imported where a playbook is run or looked at, which needs the extra "ansible".

@@ -5,7 +5,7 @@ A test that fails prints the story of its night.
 
 import pytest
 
-from nanny_ops.control.reports import summary
+from nanny_ops.control.reports import summary as report_summary
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from tests.fakes.night.guest import Harm
@@ -109,7 +109,7 @@ def test_a_pool_that_runs_short_during_a_patch_costs_no_disk_and_is_told() -> No
 
 def test_the_judge_sees_a_broken_guest_that_is_neither_rolled_back_nor_told(monkeypatch: pytest.MonkeyPatch) -> None:
     change_row(monkeypatch, StepEnd.UNHEALTHY, Next.FAIL)
-    monkeypatch.setattr(summary, "attention", lambda *_entries: [])
+    monkeypatch.setattr(report_summary, "attention", lambda *_entries: [])
     found = verdicts(played(Scenario(guests=PLAIN, harms={"wiki": Harm.SERVICE_FAILS})))
     assert ("wiki", Verdict.DOWN_BESIDE_SNAPSHOT) in found
     assert ("wiki", Verdict.DOWN_UNTOLD) in found

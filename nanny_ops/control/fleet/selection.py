@@ -114,8 +114,8 @@ def choose(
             continue
         reason = _skip_reason(tx, candidate, wanted, start_stopped=start_stopped)
         if reason and reason[0] == "stopped":
-            state = down().get(candidate.place)
-            is_interrupted = can_wait and state is not None and bool(guest_status.interruption(state))
+            state = down().get(candidate.place) if can_wait else None
+            is_interrupted = state is not None and bool(guest_status.interruption(state))
             if is_interrupted or candidate.place in rebooting():
                 reason = _skip_reason(tx, candidate, wanted, start_stopped=True)
         if excludes and _matches_any(candidate, unwanted, excluded_ranges):

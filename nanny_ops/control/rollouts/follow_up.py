@@ -28,6 +28,7 @@ from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.text.plural import counted
 
 
 def apply(run: Run, target: Target, order: StoredOrder) -> None:
@@ -170,8 +171,7 @@ def _try_again(run: Run, target: Target, order: StoredOrder, ended: Ending) -> N
     elif ended.end is StepEnd.NOT_RUNNING and target.step == "reboot":  # its patch may be what has stopped it
         transition.fail(run, target, Outcome.TARGET_STOPPED, ended.reason)
     else:
-        attempts = order.spec.attempt + 1
-        tried = f"It was tried {attempts} times. " if attempts > 1 else ""
+        tried = f"It was given up after {counted(order.spec.attempt + 1, 'attempt')}. "
         transition.give_up(run, target, Outcome.BLOCKED, tried + ended.reason)
 
 

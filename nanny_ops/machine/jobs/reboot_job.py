@@ -149,7 +149,8 @@ class RebootRun:
             power.ready(self.api, guest)  # it may have moved, or be frozen by its backup
         except ProxmoxError as pve_error:
             refusal = self._refusal(guest, pve_error)
-            return replace(refusal, outcome=result.outcome) if refusal.end else result
+            if refusal.end:
+                return replace(refusal, outcome=result.outcome, reason=f"{result.reason} {refusal.reason}")
         return result
 
     def _refusal(self, guest: Guest, error: ProxmoxError) -> JobResult:

@@ -7,7 +7,7 @@ import msgspec
 
 from nanny_ops.agent.client import Part, Response
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import inventory
+from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet.api.inventory import REPORT
 from nanny_ops.control.orders import leases, order_kind, order_service
 from nanny_ops.control.orders.capacity import bounds_of
@@ -55,7 +55,7 @@ class Link:
         match words:
             case ["proxmox", "inventory"]:
                 report, decoded = REPORT.parse_open(bytes(body))
-                return inventory.ingest(tx, agent, report, decoded, now, is_connected=lambda _agent_id: True)
+                return fleet_inventory.ingest(tx, agent, report, decoded, now, is_connected=lambda _agent_id: True)
             case ["operations", "lost"]:
                 return LostOrders(ids=[])
             case ["operations", order_id, "ack"] if isinstance(body, Ack):

@@ -13,7 +13,8 @@ from nanny_ops.agent.context import Context
 from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.trust import Trust
 from nanny_ops.agent.worker import Worker
-from nanny_ops.control.agents import policies, query
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.machine.dispatch.perform_job import perform_job
@@ -147,9 +148,9 @@ class Node:
         return _MortalJournal(self.stage, directory, now)
 
     def _hear(self, worker: Worker, event: Event) -> None:
-        if event.topic == query.TOPIC and event.payload["about"] == "policy":
+        if event.topic == query_service.TOPIC and event.payload["about"] == "policy":
             self._report_policy()
-        elif event.topic == query.TOPIC:
+        elif event.topic == query_service.TOPIC:
             self._collector.renew(self._context)
             self._asked.set()
             self.stage.loop.call_later(policy_watch.STATUS_LAG, self._asked.set)

@@ -9,7 +9,7 @@ from nanny_ops.control.db.tables.proxmox import guests, nodes
 
 _TEAM = bindparam("team", type_=Text)
 #: Built once, as each step of a rollout may run them.
-_OF_GUESTS = select(guests.c.body["nameserver"].as_string()).where(
+_OF_GUESTS = select(guests.c.body["nameserver"].as_string().label("nameserver")).where(
     guests.c.team_id == _TEAM, guests.c.gone_at.is_(None)
 )
 _OF_NODES = select(nodes.c.body["name_servers"]).where(nodes.c.team_id == _TEAM, nodes.c.gone_at.is_(None))

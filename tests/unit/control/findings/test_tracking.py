@@ -27,6 +27,9 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.finding import TOPICS
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.schedule import ScheduleRequest
 from tests.unit.control.assistant.site import TEAM, Site
 
 SIGHTING = Sighting("no_backup", "cluster", "guest-1", "web (101)", "/console/guests/guest-1", "It has no backup.")
@@ -219,8 +222,8 @@ def test_the_backup_before_a_patch_resolves_a_failed_one_before_the_node_lists_i
 def test_a_paused_schedule_covers_no_guest(
     site: Site, until: timedelta | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    request = {"policy": {"mode": "apply"}, "select": {"vmids": [101]}, "exclude": {}, "maintenance": None}
-    schedule = SimpleNamespace(name="weekly", request=request, next_at=site.now, paused_until=None)
+    definition = ScheduleRequest(name="weekly", window="w", policy=PatchTerms(mode="apply"), select=Select(vmids=[101]))
+    schedule = SimpleNamespace(name="weekly", definition=definition, next_at=site.now, paused_until=None)
     monkeypatch.setattr(schedule_store, "filter_by", lambda *_, **__: [schedule])
     assert "web1 (101)" not in check(site, "no_schedule")
     schedule.paused_until = site.now + until if until else INDEFINITELY

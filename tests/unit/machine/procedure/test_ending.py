@@ -77,13 +77,18 @@ def test_a_job_that_has_changed_nothing_keeps_no_snapshot(
         says(Outcome.PARTIAL, OFFLINE, changes=LIST),
         says(Outcome.PARTIAL, OFFLINE, {"kind": "restarted", "name": "app.service"}),
         says(Outcome.BLOCKED, {"kind": "changed"}),
-        says(Outcome.TARGET_LOST, changes=b""),
     ],
-    ids=["silent", "repaired first", "installed some", "restarted", "locked midway", "cut off"],
+    ids=["silent", "repaired first", "installed some", "restarted", "locked midway"],
 )
 def test_a_script_that_may_have_changed_something_keeps_it(tmp_path: Path, script: Callable[[], RunResult]) -> None:
     play = Play(tmp_path, SNAPSHOT, script=script)
     assert go(play)[1].end == StepEnd.FAILED
+    assert len(play.node.snapshots) == 1
+
+
+def test_a_script_that_its_guest_cuts_off_is_interrupted_and_keeps_it(tmp_path: Path) -> None:
+    play = Play(tmp_path, SNAPSHOT, script=says(Outcome.TARGET_LOST, changes=b""))
+    assert go(play)[1].end == StepEnd.INTERRUPTED
     assert len(play.node.snapshots) == 1
 
 
