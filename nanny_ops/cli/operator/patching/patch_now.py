@@ -94,8 +94,6 @@ def _request(targets: list[Target], policy: dict[str, Any], *, reboots: bool) ->
     if guests:  # not by their agents: the one that reports a guest may be that of another node
         select = {"vmids": _distinct(guests, "vmid"), "nodes": _distinct(guests, "node")}
         select |= {"clusters": _distinct(guests, "cluster")} if all(guest["cluster"] for guest in guests) else {}
-        if len(select.get("clusters", ())) == 1:
-            del select["nodes"]  # a number names one guest of a cluster, which may have left its node since the poll
     # With a budget for all its targets, the rollout ends after a failure; else it would halt, and wait to be aborted.
     given: dict[str, Any] = {"select": select, "policy": policy, "rings": [{"max_failures": len(targets)}]}
     given["name"] = ", ".join(target.name for target in targets)[:128]
