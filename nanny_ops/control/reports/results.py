@@ -212,8 +212,9 @@ def _of_bad_patch(facts: _Facts, patch: Child) -> Result:
     """Return the result of a target whose last patch has not ended well; it may only have been prevented."""
     if facts.step == "probe" and facts.state == "failed":  # its rollout has finished the rollback, or checked it
         return _BY_OUTCOME.get(facts.outcome, Result.FAILED)
-    if facts.state in _WITHOUT_PATCH and facts.outcome != Outcome.PARTIAL:
-        is_unchanged = facts.step == "patch" and facts.verdict is not None and facts.verdict.changed is False
+    if facts.state in _WITHOUT_PATCH:
+        verdict = _verdict(facts)
+        is_unchanged = facts.step == "patch" and verdict.changed is False and not verdict.reason("wrong_kernel")
         if patch.outcome in {Outcome.BLOCKED, Outcome.EXPIRED}:
             return Result.NOT_STARTED if facts.state == "pending" else Result.LEFT_OUT
         if is_unchanged and patch.outcome not in {Outcome.CANCELLED, Outcome.REFUSED}:

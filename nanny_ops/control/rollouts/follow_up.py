@@ -167,12 +167,14 @@ def _try_again(run: Run, target: Target, order: StoredOrder, ended: Ending) -> N
     if retry.is_allowed(run, order) and _has_time(run, target, order):
         transition.wait(run, target, f"It is tried again. {ended.reason}")
     elif ended.end is StepEnd.NOT_RUNNING and target.step == "patch":
-        transition.end(run, target, "skipped", None, "It is stopped.")
+        transition.end(run, target, "skipped", ended.outcome, "It is stopped.")
     elif ended.end is StepEnd.NOT_RUNNING and target.step == "reboot":  # its patch may be what has stopped it
         transition.fail(run, target, Outcome.TARGET_STOPPED, ended.reason)
     else:
         tried = f"It was given up after {counted(order.spec.attempt + 1, 'attempt')}. "
-        transition.give_up(run, target, Outcome.BLOCKED, tried + ended.reason)
+        # Programs read the outcome. That of a guest which has moved would say that its state is unknown.
+        outcome = Outcome.BLOCKED if ended.end is StepEnd.MOVED or not ended.outcome else ended.outcome
+        transition.give_up(run, target, outcome, tried + ended.reason)
 
 
 def _has_time(run: Run, target: Target, order: StoredOrder) -> bool:

@@ -20,6 +20,8 @@ FIRST_PAUSE = timedelta(minutes=1)
 LONGEST_PAUSE = timedelta(minutes=15)
 #: How long a step is repeated at least in a window, when nobody is waiting for the rollout's end.
 PATIENCE_AT_NIGHT = timedelta(hours=1)
+#: How long a patch or a reboot is repeated at most without a window, since a person is probably waiting for it.
+PATIENCE_BY_HAND = timedelta(minutes=3)
 #: An agent that cannot be asked for a reading of Proxmox VE has sent one by then, at its default interval.
 READING_WITHIN = timedelta(minutes=6)
 
@@ -30,6 +32,8 @@ def is_allowed(run: Run, order: StoredOrder) -> bool:
     has_window = bool(run.progress.schedule_id or run.progress.window_id)
     if has_window and not window.is_run_by_hand(run.tx, run.progress):
         patience = max(patience, PATIENCE_AT_NIGHT)
+    elif not has_window and not order.spec.is_urgent:
+        patience = min(patience, PATIENCE_BY_HAND)
     waited = sum((pause_after(run, attempt) for attempt in range(order.spec.attempt)), timedelta())
     return waited < patience
 

@@ -182,8 +182,8 @@ def _has_happened(facts: Facts, patch: OrderFacts) -> bool:
         return False
     if facts.step != "patch" or facts.state in {"", "succeeded", "failed"}:
         return True
-    if facts.state == "missed":
-        return facts.outcome == Outcome.PARTIAL
+    if facts.state == "missed":  # it has, if only its reboot was left out as futile
+        return facts.outcome == Outcome.PARTIAL and not step_end.was_prevented(patch.end)
     return facts.state == "skipped" and patch.applies and bool(patch.package_count)
 
 

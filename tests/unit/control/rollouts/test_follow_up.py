@@ -65,12 +65,15 @@ def test_a_passing_fault_costs_no_budget(sim: SimulatedFleet, db: Machine, end: 
     assert "halted" not in sim.events()
 
 
-def test_a_lasting_fault_is_missed_after_longer_and_longer_pauses(sim: SimulatedFleet, db: Machine) -> None:
-    db.prevented = {"apply": [NO_NETWORK] * 20}
+@pytest.mark.parametrize("outcome", ["script_failed", "partial"])
+def test_a_lasting_fault_is_missed_with_its_outcome(sim: SimulatedFleet, db: Machine, outcome: str) -> None:
+    db.prevented = {"apply": [(outcome, "no_network")] * 20}
     key = play(sim, select={}, rings=ONE_BY_ONE)
     jobs = [job for job in sim.jobs if job.machine is db]
-    assert len(jobs) == 5
-    assert jobs[4].start - jobs[3].end >= timedelta(minutes=8)
+    assert len(jobs) == 3
+    assert jobs[2].start - jobs[1].end >= timedelta(minutes=2)
+    assert sim.targets(key)["db"].outcome == outcome
+    assert codes(sim, key, "db") == [outcome]
     assert sim.get(key).counts == {"succeeded": len(GUESTS) - 1, "missed": 1}
     assert sim.targets(key)["db"].verdict.changed is False
     assert histories(sim) == []
@@ -87,11 +90,11 @@ def standing(sim: SimulatedFleet) -> list[str]:
 def test_the_overview_has_only_the_last_attempt(sim: SimulatedFleet, db: Machine) -> None:
     db.prevented = {"apply": [NO_NETWORK] * 20}
     play(sim)
-    assert standing(sim) == ["patch", "rollout"]
+    assert standing(sim) == ["patch"]
 
 
 def test_a_retry_by_hand_has_all_attempts_again(sim: SimulatedFleet, db: Machine) -> None:
-    db.prevented = {"apply": [NO_NETWORK] * 7}
+    db.prevented = {"apply": [NO_NETWORK] * 5}
     key = play(sim, select={}, rings=[{"names": ["db"]}])
     assert sim.get(key).state == "halted"
     sim.act(key, "retry")
