@@ -1,4 +1,4 @@
-"""Whole nights on a simulated cluster keep the two promises; ``./run bench nights`` plays a thousand.
+"""Whole nights on a simulated cluster keep the two promises; ``./run bench nights`` plays many more.
 
 A test that fails prints the story of its night.
 """

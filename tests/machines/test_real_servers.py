@@ -30,7 +30,7 @@ printf '[Unit]\nConditionPathExists=/missing\n' >/etc/systemd/system/nmbd.servic
 within 120 amqp_works; within 60 dns_works; within 60 smb_works
 """
 ASKED = [
-    "dovecot.service (POP3, IMAP)",
+    "dovecot.service (IMAP, POP3)",
     "mariadb.service (MySQL)",
     "memcached.service (memcached)",
     "mosquitto.service (MQTT)",

@@ -67,7 +67,7 @@ def coverage(before: Look, now: Look) -> tuple[list[str], list[str]]:
     for name, container in before.containers.items():
         if container.health == "healthy":
             ways[name].append("its healthcheck")
-    asked = [f"{name} ({', '.join(dict.fromkeys(how))})" for name, how in ways.items()]
+    asked = [f"{name} ({', '.join(sorted(set(how)))})" for name, how in ways.items()]
     asked += [f"the check {name}" for name, (code, _) in before.plugins.items() if code in (OK, WARNING)]
     running = [item.name for item in before.served.items if item.kind == "service" and item.state == "running"]
     return sorted(asked), sorted(name for name in running if name not in ways and not _SYSTEM.match(name))
