@@ -14,6 +14,7 @@ from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, opt
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import RepairWait
+from nanny_ops.protocol.updater import UpdaterPlan
 from nanny_ops.protocol.verdict import TargetVerdict
 
 Mode = Literal["dry-run", "apply"]
@@ -118,6 +119,8 @@ class PatchRecord(PatchOptions):
     release_upgrade: ReleaseUpgrade | None = None
     #: Only with this may ``exclude`` have patterns of images.
     images: ImagePlan | None = None
+    #: Only with this are the guest's updaters listed, and may ``exclude`` have patterns of applications.
+    updaters: UpdaterPlan | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -118,6 +118,9 @@ class PatchOptions:
     #: they are named, and then without an automatic rollback.
     update_images: bool = False
     accept_outside_data: Annotated[list[Word], MaxLen(100)] = field(default_factory=list)
+    #: Also run the updaters of the guest's applications; without a snapshot only those that ``accept_outside_data``
+    #: names.
+    run_updaters: bool = False
     #: Try the change on a clone of the container first; the guest then gets the clone's versions, or is left as it was.
     rehearse: bool = False
 

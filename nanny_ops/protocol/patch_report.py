@@ -11,6 +11,7 @@ from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
+from nanny_ops.protocol.updater import MAX_UPDATERS, Updater, UpdaterResult, VersionFile
 
 Word = Annotated[str, MaxLen(64)]
 Name = Annotated[str, MaxLen(255)]
@@ -284,6 +285,10 @@ class PatchReport:
     images: Annotated[list[ImageUpdate], MaxLen(MAX_SERVICES)] = field(default_factory=list)
     #: The updated projects that have data outside the snapshot; nothing rolls such a guest back by itself.
     outside_data: Annotated[list[Name], MaxLen(MAX_SERVICES)] = field(default_factory=list)
+    #: The applications of the guest that have an updater, after the job; null if the job has not looked.
+    updaters: Annotated[list[Updater], MaxLen(MAX_UPDATERS)] | None = None
+    #: With ``run_updaters``: what happened to each of them.
+    updater_results: Annotated[list[UpdaterResult], MaxLen(MAX_UPDATERS)] = field(default_factory=list)
     kernel_running: Name = ""
     kernel_newest: Name = ""
     system: System | None = None
@@ -352,6 +357,7 @@ LISTED = {
     "evidence": SavedEvidence,
     "suspects": Suspect,
     "images": ImageUpdate,
+    "updater_results": UpdaterResult,
 }
 SINGLE = {
     "watch": Watch,
@@ -378,9 +384,16 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
         report["service_changes"] = [ServiceChange(**_known(ServiceChange, item)) for item in changes]
     if (applications := report.get("applications")) is not None:
         report["applications"] = restored_applications(applications)
+    if (updaters := report.get("updaters")) is not None:
+        report["updaters"] = [_restored_updater(item) for item in updaters]
     if (upgrade := report.get("release_upgrade")) is not None:
         report["release_upgrade"] = _restored_upgrade(upgrade)
     return PatchReport(**report)
+
+
+def _restored_updater(values: Mapping[str, Any]) -> Updater:
+    files = [VersionFile(**_known(VersionFile, item)) for item in values.get("version_files", ())]
+    return Updater(**_known(Updater, values) | {"version_files": files})
 
 
 def _restored_upgrade(values: Mapping[str, Any]) -> ReleaseReport:

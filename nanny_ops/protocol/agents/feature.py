@@ -74,6 +74,8 @@ RELEASE_UPGRADE = "release-upgrade"
 REPAIR_WAIT = "repair-wait"
 #: Lists the Docker Compose projects of guests, updates their images, and removes the replaced ones.
 IMAGES = "images"
+#: Lists the applications of guests that have an updater of their own, and runs those updaters.
+UPDATERS = "updaters"
 #: Tries a patch or a release upgrade on a clone first.
 REHEARSAL = "rehearsal"
 #: Ends an order after its rehearsal, so that the search for a suspect leaves the guest as it is.
@@ -110,6 +112,7 @@ FEATURES: dict[str, str] = {
     RELEASE_UPGRADE: "release upgrades",
     REPAIR_WAIT: "wait_for_repair_seconds of a release upgrade",
     IMAGES: "update_images, which other agents ignore",
+    UPDATERS: "run_updaters, which other agents ignore",
     QUESTIONS: "nothing; changes are reported sooner",
     STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
     JOIN: "nothing; the first checks for updates start at once",
@@ -143,4 +146,5 @@ ANNOUNCED: tuple[str, ...] = (
     CLONE_ONLY,
     WAY_BACK_CHECK,
     CARRIED_BASELINE,
+    UPDATERS,
 )

@@ -141,6 +141,8 @@ class PolicyReport:
     ordered_rollbacks: bool = True
     #: Whether patches may update the images of Docker Compose projects.
     images: bool = False
+    #: Whether patches may run the updaters of applications in guests.
+    updaters: bool = False
     #: Whether a patch may be tried on a clone of its container first.
     rehearsals: bool = False
     #: Why the file may not say what its owner means.

@@ -1,0 +1,163 @@
+"""Updaters: the programs with which applications outside the package manager update themselves.
+
+An updater is the ``update`` of a guest from community-scripts, or an executable of the guest's owner. Both are found
+in the guest. An order can only ask for them or leave them out; it has no field for code, a path or an address.
+"""
+
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from typing import Annotated
+
+from annotated_types import MaxLen
+
+Word = Annotated[str, MaxLen(64)]
+Sentence = Annotated[str, MaxLen(1024)]
+
+#: Maximum number of updaters of a guest, and of version files of one.
+MAX_UPDATERS = 32
+#: The kinds of updaters.
+COMMUNITY, OWN = "community-scripts", "own"
+#: The folder of the owner's updaters in a guest.
+FOLDER = "/etc/nanny-ops/update.d"
+#: Marks an application among the names of packages, as in a hold on ``app:homepage``.
+PREFIX = "app:"
+
+#: Why an application was not updated, in words.
+WHY_NOT_UPDATED = {
+    "current": "up to date",
+    "only_packages": "it is updated with the guest's packages",
+    "exception": "held",
+    "suspect": "its new version has broken a guest",
+    "too_new": "its new version is younger than the minimum age",
+    "not_approved": "not in the approved plan",
+    "no_snapshot": "no snapshot covers it",
+    "not_reached": "the order ended before its turn",
+    "download_failed": "a download failed",
+    "rate_limit": "the code host's rate limit is reached",
+    "refused": "its updater refused",
+    "question": "its updater asked a question",
+    "timeout": "its updater did not end in time",
+    "failed": "its updater failed",
+    "unchanged": "its updater ended, but the version is the same",
+    "unproven": "its updater ran, but nothing tells its version",
+}
+#: The reasons that an admin has to look at; the others were decided on, or leave nothing to do.
+TROUBLE = frozenset(
+    {"no_snapshot", "download_failed", "rate_limit", "refused", "question", "timeout", "failed", "unchanged"}
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class VersionFile:
+    """A file ``/root/.NAME``, in which community-scripts notes the installed release of an application or a part."""
+
+    name: Word
+    version: Word
+
+
+@dataclass(frozen=True, kw_only=True)
+class Updater:
+    """An application of a guest that has an updater."""
+
+    #: In lower case: that of its script ``ct/NAME.sh``, or of the owner's executable.
+    name: Word
+    #: ``community-scripts`` or ``own``.
+    kind: Word = OWN
+    #: The installed version; empty if the guest does not tell it.
+    version: Word = ""
+    #: The newest version, if the owner's program tells it.
+    newest: Word = ""
+    #: Of community-scripts: all version files. Only the text of the script says which of them count.
+    version_files: Annotated[list[VersionFile], MaxLen(MAX_UPDATERS)] = field(default_factory=list)
+    #: Why it cannot run, or why its version could not be read; else empty.
+    problem: Sentence = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpdaterResult:
+    """What a patch did with an application; it stays in the report after a rollback."""
+
+    name: Word
+    #: Empty if its version has changed; else a key of :data:`WHY_NOT_UPDATED`, with the updater's words or a remedy.
+    why: Word = ""
+    reason: Sentence = ""
+    #: The versions before the updater and after it, before any rollback; empty if they are unknown.
+    old_version: Word = ""
+    version: Word = ""
+    #: Whether the updater was started. It may then have changed the guest, whatever the version says.
+    has_run: bool = False
+
+    def headline(self) -> str:
+        """Return the name with the versions that are known, such as ``homepage 1.2 to 1.3``."""
+        if self.old_version and self.version and self.old_version != self.version:
+            return f"{self.name} {self.old_version} to {self.version}"
+        return f"{self.name} {self.version or self.old_version}".rstrip()
+
+    def cause(self) -> str:
+        """Return why it was not updated, with the details."""
+        words = WHY_NOT_UPDATED.get(self.why, self.why)
+        return f"{words}. {self.reason}" if self.reason else f"{words}."
+
+    def describe(self, *, rolled_back: bool | None) -> str:
+        """Return a sentence on what happened."""
+        if not self.why:
+            return f"{self.headline()}: {'rolled back' if rolled_back else 'updated'}."
+        if self.why in ("current", "only_packages", "unproven"):
+            return f"{self.headline()}: {self.cause()}"
+        return f"{self.headline()} is not updated: {self.cause()}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class LeftApplication:
+    """An application whose updater an order is not to start."""
+
+    name: Word
+    #: A key of :data:`WHY_NOT_UPDATED`.
+    why: Word
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpdaterPlan:
+    """What an order does about updaters, beyond listing them."""
+
+    #: The applications that the control plane knows to be current, suspect, too new or not approved.
+    left: list[LeftApplication] = field(default_factory=list)
+    #: Why all applications are left that ``wanted`` does not name; if empty, their updaters run.
+    others: str = ""
+    #: The applications of which the control plane knows a newer version, or that an approved plan names.
+    wanted: list[str] = field(default_factory=list)
+    #: The agent fills these in from the order: whether it applies ``run_updaters``, the patterns of applications
+    #: among its exclusions, and ``accept_outside_data``.
+    run: bool = False
+    held: list[str] = field(default_factory=list)
+    accepted: list[str] = field(default_factory=list)
+
+    def why_left(self, name: str, *, has_snapshot: bool) -> str:
+        """Return why the updater of an application is not started; empty if it is."""
+        decided = next((item.why for item in self.left if item.name == name), "")
+        if decided in ("current", "only_packages"):
+            return decided
+        if any(matches(name, pattern) for pattern in self.held):
+            return "exception"
+        if decided:
+            return decided
+        if self.others and name not in self.wanted:
+            return self.others
+        if not has_snapshot and name not in self.accepted:
+            return "no_snapshot"
+        return ""
+
+
+def as_package(name: str) -> str:
+    """Return the name that an application has among packages."""
+    return PREFIX + name
+
+
+def is_application(name: str) -> bool:
+    """Return whether the name or pattern of a hold, an exclusion or a suspect is that of an application."""
+    return name.startswith(PREFIX)
+
+
+def matches(name: str, pattern: str) -> bool:
+    """Return whether a pattern such as ``app:homepage`` or ``app:*`` names an application."""
+    return is_application(pattern) and fnmatchcase(name, pattern.removeprefix(PREFIX).lower())
