@@ -82,6 +82,8 @@ class Policy:
     ordered_rollbacks: bool = True
     #: Whether a patch may update the images of Compose projects, and remove those that it has replaced.
     images: bool = False
+    #: Whether a patch may run the updaters of applications in guests; that of community-scripts runs unsigned code.
+    updaters: bool = False
     #: Whether a patch may be tried on a clone of its container first.
     rehearsals: bool = False
     #: A remark on the file; not one of its keys.
@@ -140,6 +142,13 @@ class Policy:
     def refuses_images(self) -> str:
         """Return why no image may be updated; empty if a patch may do that."""
         return "" if self.images else NO_IMAGES
+
+    def refuses_updaters(self, target: str) -> str:
+        """Return why no updater of an application may run on a target; empty if a patch may run them."""
+        if target == HOST:
+            return "Updaters run only in guests, never on the host."
+        how = how_to_allow_feature("updaters")
+        return "" if self.updaters else f"The local policy does not allow the updaters of applications. {how}"
 
     def refuses_rehearsals(self) -> str:
         """Return why no guest may be cloned for a rehearsal; empty if that is allowed."""
@@ -231,6 +240,7 @@ def report(policy: Policy, path: str) -> PolicyReport:
         offline_windows=policy.offline_windows,
         ordered_rollbacks=policy.ordered_rollbacks,
         images=policy.images,
+        updaters=policy.updaters,
         rehearsals=policy.rehearsals,
         warning=policy.warning,
     )
@@ -337,5 +347,6 @@ _READERS: dict[str, Callable[[str, str, Any], Any]] = {
     "offline_windows": _boolean,
     "ordered_rollbacks": _boolean,
     "images": _boolean,
+    "updaters": _boolean,
     "rehearsals": _boolean,
 }

@@ -22,9 +22,10 @@ JOB_PRIVILEGES = (
     "VM.Snapshot",
 )
 #: What ``nanny-agent allow`` and ``withdraw`` switch.
-PolicyFeature = Literal["images", "rehearsals", "release-upgrades", "own-scripts", "own-scripts-on-host"]
+PolicyFeature = Literal["images", "updaters", "rehearsals", "release-upgrades", "own-scripts", "own-scripts-on-host"]
 POLICY_FEATURES: dict[PolicyFeature, str] = {
     "images": "update the images of Docker Compose projects",
+    "updaters": "run the updaters of applications in guests",
     "rehearsals": "try a patch on a clone of its container first",
     "release-upgrades": "upgrade a guest to its next release",
     "own-scripts": "run operators' scripts and hooks in guests",

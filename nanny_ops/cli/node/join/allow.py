@@ -20,13 +20,18 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.helper import settings as helper_settings
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.trust import policy
+from nanny_ops.protocol import updater
 from nanny_ops.protocol.agents.policy import POLICY_FEATURES, PolicyFeature, describe_strictness
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL, WORKER
 
 GO_ON = "Remove the cause and run this again, which goes on from there."
 TOO_OLD = "echo Its agent is too old for this command: upgrade the agent first. >&2; exit 1"
+OF_UPDATERS = (
+    "In a guest from community-scripts, 'update' downloads unsigned code from the internet, and runs it as root in "
+    f"that guest.\nA patch that asks for updaters runs it, and the executables in the guest's {updater.FOLDER}."
+)
 #: The features that need the mode apply.
-OF_CHANGES: frozenset[PolicyFeature] = frozenset({"images", "rehearsals", "release-upgrades"})
+OF_CHANGES: frozenset[PolicyFeature] = frozenset({"images", "updaters", "rehearsals", "release-upgrades"})
 
 
 def change(settings: Settings, options: argparse.Namespace) -> int:
@@ -42,6 +47,8 @@ def change(settings: Settings, options: argparse.Namespace) -> int:
     # Rights come before the policy that needs them, and go after it.
     steps = [*rights, *rules] if request.allow else [*rules, *rights]
     step.show(f"{request.name} will:" if steps else f"{request.name} needs no change.", steps)
+    if request.allow and "updaters" in options.features:
+        print(OF_UPDATERS)
     if options.dry_run or not options.yes:
         failed = request.on_others("--dry-run")
         if options.dry_run:

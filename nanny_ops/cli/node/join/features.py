@@ -14,6 +14,7 @@ def allowed_by(rules: Policy) -> dict[PolicyFeature, bool]:
     """Return for each feature whether a policy allows it."""
     return {
         "images": rules.images,
+        "updaters": rules.updaters,
         "rehearsals": rules.rehearsals,
         "release-upgrades": OPERATION in rules.operations,
         "own-scripts": rules.own_scripts is None or GUESTS in rules.own_scripts,
@@ -25,7 +26,7 @@ def changed(text: str, features: Collection[str], *, allow: bool) -> str:
     """Return the text of a policy that allows some features and folders, or does not. Raises SettingsError."""
     rules = policy_file.parse(text)
     missing = [name for name, is_allowed in allowed_by(rules).items() if name in features and is_allowed != allow]
-    for key in ("images", "rehearsals"):
+    for key in ("images", "updaters", "rehearsals"):
         if key in missing:
             text = toml_edit.with_value(text, key, allow)
     if "release-upgrades" in missing:
