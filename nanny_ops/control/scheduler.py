@@ -32,6 +32,7 @@ from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.control.support.pulse import Pulse
+from nanny_ops.control.updaters.refresh import ReleaseChecks
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.logic.timers import Every, restart_if_set_back
 from nanny_ops.protocol.text.clock import now
@@ -76,6 +77,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     sweeps += (partial(_investigate_patches, ticker), partial(_schedule_scans, ticker, of_new=True))
     sweeps += (partial(_advance_schedules, ticker),)
     sweeps += (Refresher(ticker.database, ticker.settings, ticker.clock).tick,)
+    sweeps += (ReleaseChecks(ticker.database, ticker.settings, ticker.clock).tick,)
     if not ticker.database.sqlite:  # another control plane may have changed them
         sweeps += (partial(runtime_setting.refresh, ticker.database, ticker.settings),)
     for sweep in sweeps:

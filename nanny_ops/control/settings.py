@@ -217,6 +217,9 @@ class Settings(BaseModel):
         "",
         description="URLs of registries at private addresses that the control plane may ask, separated by commas.",
     )
+    application_checks: Switch = Field(
+        "off", description="Ask GitHub every six hours whether applications from community-scripts have newer versions."
+    )
     cve_exploited_days: int = Field(
         7, ge=0, le=3650, description="Days from the fix of an exploited CVE until it is overdue; 0 sets no deadline."
     )
@@ -395,6 +398,7 @@ class Settings(BaseModel):
         "snapshot_prune",
         "advisory_feeds",
         "image_checks",
+        "application_checks",
         "second_factor",
         "investigation_after_patch",
         "llm_provider",

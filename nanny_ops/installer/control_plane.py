@@ -121,6 +121,8 @@ class ControlPlane:
             changes["advisory_feeds"] = "on" if wanted.advisories else "off"
         if wanted.image_checks or (wanted.image_checks is False and not new):
             changes["image_checks"] = "on" if wanted.image_checks else "off"
+        if wanted.image_checks and new:  # an upgrade must not make it contact a further host
+            changes["application_checks"] = "on"
         if wanted.proxy is not None and wanted.proxy != present.get("advisory_proxy", ""):
             changes["advisory_proxy"] = wanted.proxy
         return changes

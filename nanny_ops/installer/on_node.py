@@ -117,7 +117,7 @@ def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
     scripts = "any that an operator adds, as root (--strict: only those that come with the agent)"
     if wanted.strict:
         scripts = "only those that come with the agent ('nanny-agent allow' allows your own)"
-    asks = "registries are asked for newer Docker images (--no-image-checks: never)"
+    asks = "registries and GitHub are asked for newer versions (--no-image-checks: never)"
     return {
         "Container": f"{planned.vmid} on {node.name}, unprivileged, up to {MEMORY} MiB, starts with the node",
         "Disk": f"{DISK} GiB on {planned.storage}",

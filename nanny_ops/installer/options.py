@@ -137,7 +137,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--name", type=host_name, help="Host name or IP address by which nodes and browsers reach it.")
     add("--port", type=int, help="Its port; by default 8443.")
     add("--advisories", action=argparse.BooleanOptionalAction, help="Download security advisories; by default yes.")
-    add("--image-checks", action=argparse.BooleanOptionalAction, help="Ask registries for newer container images.")
+    add("--image-checks", action=argparse.BooleanOptionalAction, help="Ask for newer images and applications.")
     add("--proxy", type=proxy, metavar="URL|none", help="HTTP proxy for advisories and for a container's updates.")
     add = parser.add_argument_group("on a node of Proxmox VE").add_argument
     add("--allow", type=level, metavar="|".join(LEVELS), help=f"What the nodes allow: {', '.join(LEVELS.values())}.")

@@ -8,13 +8,13 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.explanation import Explanation
-from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Claim
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, option_argv
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import RepairWait
-from nanny_ops.protocol.updater import UpdaterPlan
+from nanny_ops.protocol.updater import UpdaterPlan, is_application
 from nanny_ops.protocol.verdict import TargetVerdict
 
 Mode = Literal["dry-run", "apply"]
@@ -246,6 +246,8 @@ class PatchOperation(PatchOptions):
     history: list[ReplacedResult]
     #: The number of services that got a new container image; ``report.images`` has the details.
     image_count: int = 0
+    #: The applications that their updaters gave a new version; ``report.updater_results`` has the details.
+    updated_applications: list[str] = field(default_factory=list)
     #: Why it changed its target without the snapshot or backup that it asked for; otherwise empty.
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
@@ -292,7 +294,7 @@ class ScriptUpload:
 def script_argv(record: PatchRecord, extra: list[str]) -> list[str]:
     """Return the arguments of a script: ``--dry-run`` first, then options as ``--name=value``, then ``extra``."""
     argv = ["--dry-run"] if record.mode == "dry-run" else []
-    if packages := [name for name in record.exclude if not is_image(name)]:
+    if packages := [name for name in record.exclude if is_for_package_manager(name)]:
         argv.append("--exclude=" + ",".join(packages))
     if record.only:
         argv.append("--only=" + ",".join(record.only))

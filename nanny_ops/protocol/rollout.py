@@ -163,6 +163,17 @@ class PlannedImage:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PlannedApplication:
+    """An application that has a newer version, or may have one: ``newest`` is empty if only its updater will tell."""
+
+    name: str
+    version: str = ""
+    newest: str = ""
+    #: Why it is left, such as ``no_snapshot``; empty if its updater runs.
+    why: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class PlannedTarget:
     """What a rollout is expected to do to a target."""
 
@@ -192,10 +203,12 @@ class PlannedTarget:
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""
     #: Features that the rollout would use and its agent or script lacks or may not use: images, restart-services,
-    #: versions, watch.
+    #: updaters, versions, watch.
     lacks: list[str] = field(default_factory=list)
     #: With ``update_images``: the services whose images may have updates.
     images: list[PlannedImage] = field(default_factory=list)
+    #: With ``run_updaters``: the applications that may have a newer version.
+    applications: list[PlannedApplication] = field(default_factory=list)
     #: Whether it is a name server of other machines, and so is patched while no other target is.
     serves_dns: bool = False
 
@@ -205,8 +218,20 @@ class PlannedTarget:
         return sorted({item.image for item in self.images if not item.why})
 
     @property
+    def application_updates(self) -> list[str]:
+        """Return the applications whose updaters run."""
+        return sorted(item.name for item in self.applications if not item.why)
+
+    @property
+    def may_have_work(self) -> bool:
+        """Return whether anything is updated, or may be."""
+        return self.packages != [] or bool(self.image_updates or self.application_updates)
+
+    @property
     def has_updates(self) -> bool:
-        """Return whether a package or an image is known to be updated."""
+        """Return whether a package, an image or an application is known to be updated."""
+        if any(item.newest and not item.why for item in self.applications):
+            return True
         return bool(self.packages) or any(item.digest and not item.why for item in self.images)
 
     def gap_in_hash(self) -> str:

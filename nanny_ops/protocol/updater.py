@@ -21,6 +21,8 @@ COMMUNITY, OWN = "community-scripts", "own"
 FOLDER = "/etc/nanny-ops/update.d"
 #: Marks an application among the names of packages, as in a hold on ``app:homepage``.
 PREFIX = "app:"
+#: Why an application is a suspect: its updater has changed it or has failed, or has only run.
+UPDATER, UPDATER_RAN = "updater", "updater_ran"
 
 #: Why an application was not updated, in words.
 WHY_NOT_UPDATED = {
@@ -29,21 +31,28 @@ WHY_NOT_UPDATED = {
     "exception": "held",
     "suspect": "its new version has broken a guest",
     "too_new": "its new version is younger than the minimum age",
+    "age_unknown": "the age of its new version is unknown, so the minimum age cannot be kept",
+    "untested": "only tested versions may be installed, and an updater takes the newest",
     "not_approved": "not in the approved plan",
     "no_snapshot": "no snapshot covers it",
+    "unfit": "its updater cannot be started",
+    "unchecked": "the health check cannot read the guest, so its updater was not started",
     "not_reached": "the order ended before its turn",
     "download_failed": "a download failed",
     "rate_limit": "the code host's rate limit is reached",
     "refused": "its updater refused",
     "question": "its updater asked a question",
     "timeout": "its updater did not end in time",
+    "interrupted": "its updater was interrupted",
     "failed": "its updater failed",
     "unchanged": "its updater ended, but the version is the same",
+    "same_version": "its updater ended well with the same version; whether there is a newer one is unknown",
     "unproven": "its updater ran, but nothing tells its version",
 }
 #: The reasons that an admin has to look at; the others were decided on, or leave nothing to do.
 TROUBLE = frozenset(
     {"no_snapshot", "download_failed", "rate_limit", "refused", "question", "timeout", "failed", "unchanged"}
+    | {"unfit", "unchecked", "interrupted"}
 )
 
 
@@ -102,7 +111,7 @@ class UpdaterResult:
         """Return a sentence on what happened."""
         if not self.why:
             return f"{self.headline()}: {'rolled back' if rolled_back else 'updated'}."
-        if self.why in ("current", "only_packages", "unproven"):
+        if self.why in ("current", "only_packages", "same_version", "unproven"):
             return f"{self.headline()}: {self.cause()}"
         return f"{self.headline()} is not updated: {self.cause()}"
 
@@ -122,9 +131,10 @@ class UpdaterPlan:
 
     #: The applications that the control plane knows to be current, suspect, too new or not approved.
     left: list[LeftApplication] = field(default_factory=list)
-    #: Why all applications are left that ``wanted`` does not name; if empty, their updaters run.
+    #: Why all applications are left that ``allowed`` does not name; if empty, their updaters run.
     others: str = ""
-    #: The applications of which the control plane knows a newer version, or that an approved plan names.
+    allowed: list[str] = field(default_factory=list)
+    #: The applications of which the control plane knows a newer version.
     wanted: list[str] = field(default_factory=list)
     #: The agent fills these in from the order: whether it applies ``run_updaters``, the patterns of applications
     #: among its exclusions, and ``accept_outside_data``.
@@ -141,7 +151,7 @@ class UpdaterPlan:
             return "exception"
         if decided:
             return decided
-        if self.others and name not in self.wanted:
+        if self.others and name not in self.allowed:
             return self.others
         if not has_snapshot and name not in self.accepted:
             return "no_snapshot"

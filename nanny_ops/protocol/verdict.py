@@ -158,6 +158,18 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     "reboot_required": Code(
         "warning", "waiting for a reboot", "It needs a reboot.", "Its updates take effect after a reboot."
     ),
+    "next_boot": Code(
+        "warning",
+        "not ready for a reboot",
+        "Its next boot is not safe.",
+        "Repair that before its next boot; nanny-ops does not reboot it until then.",
+    ),
+    "kernel_withheld": Code(
+        "failed",
+        "left unpatched for its next boot",
+        "It was neither drained nor patched, since its next boot would not be safe.",
+        "Repair that, and order the maintenance again.",
+    ),
     "reboot_unknown": Code(
         "warning",
         "perhaps in need of a reboot",
@@ -177,6 +189,8 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         f"{_SHOW} says why each was left.",
         "order",
     ),
+    "repository_missing": Code("warning", "without a repository", "Some of its updates cannot be found."),
+    "left_for_node": Code("warning", "waiting for the node", "It has updates that would not work on its node."),
     "updates_withheld": Code(
         "warning",
         "with all updates withheld",
@@ -189,6 +203,13 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "with images left",
         "Images were not updated.",
         f"{_SHOW} says why each was left.",
+        "order",
+    ),
+    "application_not_updated": Code(
+        "warning",
+        "with an application left",
+        "An application was not updated.",
+        f"{_SHOW} has the words of its updater. The next patch tries again.",
         "order",
     ),
     "not_verified": Code(
@@ -255,6 +276,7 @@ _SMALL_WORDS = frozenset({"the", "page", "socket", "it", "its"})
 CERTAINTY = {
     "installation": "certain: its installation failed",
     "named": "very likely: the error names a part of it",
+    "updater": "likely: its updater has changed it",
     "unit": "likely: it owns the failing service",
     "logged": "likely: the log names one of its files near the error",
     "configuration": "likely: it changed a file that the service reads",
@@ -263,6 +285,7 @@ CERTAINTY = {
     "runtime": "possible: it belongs to the language of the service",
     "library": "possible: the service loads or needs it",
     "neighbour": "a guess: it belongs to another service there",
+    "updater_ran": "a guess: its updater has run, and left the same version",
     "untested": "a guess: no other target has that version",
     "elsewhere": "a guess: that version runs well elsewhere",
 }

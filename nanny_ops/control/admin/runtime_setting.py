@@ -16,7 +16,14 @@ from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
 
 #: Names by group. Each must be read from the process's one ``Settings`` at every use, and never copied at the start.
 GROUPS = {
-    "Patching": ("survey_hours", "image_checks", "patch_node_limit", "patch_storage_limit", "patch_cluster_limit"),
+    "Patching": (
+        "survey_hours",
+        "image_checks",
+        "application_checks",
+        "patch_node_limit",
+        "patch_storage_limit",
+        "patch_cluster_limit",
+    ),
     "CVEs": (
         "advisory_feeds",
         "cve_exploited_days",

@@ -103,7 +103,7 @@ def order_result(order: Order) -> str:
         marks = order.verdict.marks() if order.verdict else []
         new = summary.image_count
         images = [f"new images for {plural(new, 'service')}"] if new else []
-        return "; ".join([f"{plural(count, 'package')} {change}", *images, *marks])
+        return "; ".join([f"{plural(count, 'package')} {change}", *images, *summary.updated_applications, *marks])
     return "It has rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""
 
 

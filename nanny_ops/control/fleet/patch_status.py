@@ -1,7 +1,8 @@
 """Patch status of targets: pending updates, required reboots, and end of support.
 
 A target that was never scanned, or not recently, is unknown and never up to date; neither is one on which an order has
-left a security fix uninstalled. ``patching.status_update`` writes what this module reads.
+left a security fix uninstalled, nor a guest that is left alone. ``patching.status_update`` writes what this module
+reads.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -15,14 +16,16 @@ from nanny_ops.control.agents.store import agent_store, reporting_agents_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
-from nanny_ops.control.fleet import old_qemu
+from nanny_ops.control.fleet import left_alone, old_qemu
 from nanny_ops.control.fleet.end_of_life import EndOfLife
+from nanny_ops.control.fleet.left_alone import LeftAlone
 from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
-from nanny_ops.patch_scripts.distribution import named, script_for
+from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.patch_report import System
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
 from nanny_ops.protocol.views.image import ImageCounts
+from nanny_ops.protocol.views.updater import ApplicationStatus
 from nanny_ops.protocol.views.upkeep import UpkeepRow, UpkeepState
 
 #: The age from which the result of a scan is stale.
@@ -62,6 +65,8 @@ class _Lookup:
     #: The version of Proxmox VE, by the ``target`` of the hosts that are nodes.
     proxmox: Mapping[str, str]
     tx: Tx
+    #: The guests that are left alone, by scope and target.
+    left_alone: Mapping[tuple[str, str], LeftAlone]
     #: The support status of each distinct system, computed once.
     _ends: dict[System | None, EndOfLife] = field(default_factory=dict)
 
@@ -84,6 +89,13 @@ class Assessment(NamedTuple):
     #: The version of Proxmox VE if the target is a node.
     proxmox: str | None = None
     old_qemu: bool = False
+    #: What keeps a guest current that nanny-ops does not patch; nothing else is known of it then.
+    left_alone: LeftAlone | None = None
+
+    @property
+    def kept_by(self) -> KeptBy:
+        """Return what keeps a guest current that is left alone; empty for other targets."""
+        return self.left_alone.kept_by if self.left_alone else ""
 
     @property
     def images(self) -> ImageCounts | None:
@@ -91,8 +103,15 @@ class Assessment(NamedTuple):
         return ImageCounts(**self.kept.images) if self.kept.images else None
 
     @property
+    def applications(self) -> list[ApplicationStatus]:
+        """Return its applications that have an updater."""
+        return self.kept.application_statuses
+
+    @property
     def state(self) -> UpkeepState:
-        """Return its state by packages and images; those that nobody has asked for do not count."""
+        """Return its state by packages, images and applications; those that nobody has asked for do not count."""
+        if self.package_state == "up_to_date" and any(item.state == "pending" for item in self.applications):
+            return "pending"
         if self.package_state != "up_to_date" or (images := self.images) is None:
             return self.package_state
         return "pending" if images.pending else "unknown" if images.unknown else "up_to_date"
@@ -160,7 +179,7 @@ def page(
         if needs_reports
         else patch_status_store.without_reports(tx, person.teams)
     )
-    known = _known(tx, kept, patch_status_store.pending(tx, person.teams), enrolled, now)
+    known = _known(tx, kept, patch_status_store.pending(tx, person.teams), enrolled, guests, now)
     mute = unreported(tx, guests, now) | {item.id for item in hosts if _has_fallen_silent(item, now)}
     targets: list[Agent | AnyGuest] = [*hosts, *guests]
     assessed = ((_assess(known, _key(item), unknown=item.id in mute), item) for item in targets)
@@ -184,8 +203,12 @@ def of_guests(tx: Tx, guests: Sequence[proxmox_store.Guest], now: datetime) -> d
 
 
 def _of_guest(found: Assessment) -> dict[str, Any]:
-    images = {} if found.images is None else {"images_pending": found.images.pending}
-    return {"state": found.state, **found.brief, **images, "looked_at": stamp_optional(found.kept.looked_at)}
+    beside: dict[str, Any] = {} if found.images is None else {"images_pending": found.images.pending}
+    if old := [item.name for item in found.applications if item.state == "pending"]:
+        beside["applications_pending"] = old
+    if found.kept_by:
+        beside["kept_by"] = found.kept_by
+    return {"state": found.state, **found.brief, **beside, "looked_at": stamp_optional(found.kept.looked_at)}
 
 
 def assess(
@@ -201,22 +224,10 @@ def assess(
     pending = patch_status_store.pending(
         tx, teams, scopes, targets if len(keys) <= patch_status_store.MAX_KEYS_PER_QUERY else None
     )
-    known = _known(tx, patch_status_store.get_many(tx, teams, keys.values()), pending, hosts, now)
+    known = _known(tx, patch_status_store.get_many(tx, teams, keys.values()), pending, hosts, guests, now)
     unknown = {item.id for item in guests if item.id in mute}
     unknown |= {item.id for item in hosts if _has_fallen_silent(item, now)}
     return {name: _assess(known, key, unknown=name in unknown) for name, key in keys.items()}
-
-
-def system_names(tx: Tx, agent: Agent, target: str, reported: Sequence[str]) -> list[str]:
-    """Return what a target runs: the system and version that a scan found, followed by what is ``reported``.
-
-    Proxmox VE calls all RHEL derivatives ``centos`` and reports no version for containers; an agent's host has none
-    either. If the VMID was reused by a guest that reports another system, the old scan is ignored.
-    """
-    kept = patch_status_store.find(tx, agent.cluster_pk or agent.id, target_key(agent.id, target))
-    system = System(**kept.body["system"]) if kept and kept.body.get("system") else System()
-    same = not named(reported) or script_for([system.id])[0] == script_for(reported)[0]
-    return [f"{system.id}:{system.version}", *reported] if system.id and same else list(reported)
 
 
 def scanned_by(kept: Upkeep | None, known: Mapping[str, Agent]) -> Agent | None:
@@ -229,6 +240,7 @@ def _known(
     kept: Mapping[tuple[str, str], Upkeep],
     pending: Mapping[tuple[str, str], Pending],
     read_before: Sequence[Agent],
+    guests: Sequence[AnyGuest],
     now: datetime,
 ) -> _Lookup:
     scanners = {item.id: item for item in read_before}
@@ -236,7 +248,9 @@ def _known(
     silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
     versions = selection_store.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
     proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
-    return _Lookup(kept, pending, scanners, silent, now, now, proxmox, tx)
+    by_id = left_alone.of_guests(tx, [guest.id for guest in guests])
+    by_key = {_key(guest): by_id[guest.id] for guest in guests if guest.id in by_id}
+    return _Lookup(kept, pending, scanners, silent, now, now, proxmox, tx, by_key)
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
@@ -258,6 +272,9 @@ def _key(target: Agent | AnyGuest) -> tuple[str, str]:
 
 def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessment:
     """Return the patch status of a target; ``unknown`` means that no agent reports it now."""
+    if alone := known.left_alone.get(key):
+        blank = Upkeep(scope=key[0], target=key[1], team_id="", trouble=alone.reason)
+        return Assessment(blank, NONE_PENDING, "unknown", alone.reason, left_alone=alone)
     kept = known.upkeep.get(key)
     if kept is None:
         kept = Upkeep(scope=key[0], target=key[1], team_id="")
@@ -289,6 +306,7 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         state=found.state,
         why=" ".join(filter(None, (found.left, found.why, found.images.describe() if found.images else ""))),
         images=found.images,
+        applications=found.applications,
         package_state=found.package_state,
         pending=found.pending,
         security=found.security,
@@ -298,13 +316,18 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         restart_why=[*kept.body.get("reboot_why", []), *([old_qemu.WHY] if found.old_qemu else [])],
         old_qemu=found.old_qemu,
         services=kept.body.get("services", []),
-        system="" if system is None else system.name or f"{system.id} {system.version}".strip(),
+        system=found.left_alone.system if found.left_alone else _name_of(system),
+        kept_by=found.kept_by,
         support=support.state,
         supported_until=support.day,
         looked_at=stamp_optional(kept.looked_at),
         age_seconds=None if kept.looked_at is None else age_seconds(kept.looked_at, known.instant),
         operation_id=kept.operation_id,
     )
+
+
+def _name_of(system: System | None) -> str:
+    return "" if system is None else system.name or f"{system.id} {system.version}".strip()
 
 
 def _state(kept: Upkeep, waits: Pending, instant: datetime) -> tuple[UpkeepState, str]:

@@ -10,12 +10,12 @@ from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import guest_status, missing_agent
+from nanny_ops.control.fleet import guest_status, left_alone, missing_agent
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.support.validators import tags
-from nanny_ops.errors import ValidationFailed
+from nanny_ops.errors import NoScriptForTarget, ValidationFailed
 from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
 
 #: Maximum number of objects of one kind that are searched.
@@ -123,7 +123,10 @@ def choose(
         if reason is None:
             found.targets.append(candidate)
             continue
-        found.skipped.append(skipped(candidate, *reason))
+        left_out = skipped(candidate, *reason)
+        if reason[0] == "unknown_updates":  # no dry run would find those of a guest that is left alone
+            left_out = _with_kept_by(tx, candidate, left_out)
+        found.skipped.append(left_out)
         if reason[0] in FOR_STATUS:
             query_service.record_not_running(team_id, candidate.place[0])
     return found
@@ -155,6 +158,19 @@ def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
 def skipped(candidate: Candidate, cause: SkipReason, reason: str) -> Skipped:
     """Return the record of a skipped target."""
     return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=cause, reason=reason)
+
+
+def without_script(candidate: Candidate, error: NoScriptForTarget) -> Skipped:
+    """Return the record of a target for which no script was found."""
+    return replace(skipped(candidate, "no_script", error.message), kept_by=error.details.get("kept_by", ""))
+
+
+def _with_kept_by(tx: Tx, candidate: Candidate, left_out: Skipped) -> Skipped:
+    """Return the record of a skipped guest with what keeps it current, if it is left alone."""
+    if candidate.guest is None:
+        return left_out
+    alone = left_alone.of_guests(tx, [candidate.guest.id]).get(candidate.guest.id)
+    return replace(left_out, reason=alone.reason, kept_by=alone.kept_by) if alone else left_out
 
 
 def is_empty(select: Select) -> bool:
@@ -301,7 +317,7 @@ def _has_updates(candidate: Candidate, requested: str) -> bool:
     if requested == "unknown" or candidate.pending is None:
         return requested == "unknown" and candidate.pending is None
     pending = candidate.pending
-    return (pending.security if requested == "security" else pending.count + pending.images) > 0
+    return (pending.security if requested == "security" else pending.count + pending.images + pending.applications) > 0
 
 
 def _in(candidate: Candidate, vmids: Collection[int], ranges: list[range]) -> bool:

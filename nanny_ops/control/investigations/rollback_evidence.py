@@ -16,8 +16,8 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS
-from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.text.clock import EPOCH, stamp
@@ -131,7 +131,7 @@ def _facts(failure: Failure, report: PatchReport, check: PatchReport) -> dict[st
 
 
 def _packages(tx: Tx, patch: StoredOrder, report: PatchReport) -> list[PackageChange]:
-    changes = [change for change in failure_history.tried(tx, patch) if not is_image(change.name)]
+    changes = [change for change in failure_history.tried(tx, patch) if is_for_package_manager(change.name)]
     if not changes and report.rehearsal and patch_upgrade.is_upgrade(patch):  # which no search has a use for
         pairs = (entry.partition("=") for entry in report.rehearsal.versions)
         return [PackageChange(name=name, version=version) for name, _, version in pairs]

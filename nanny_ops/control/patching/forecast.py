@@ -19,7 +19,7 @@ from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import missing_agent
+from nanny_ops.control.fleet import left_alone, missing_agent
 from nanny_ops.control.fleet.selection import Candidate, read_ahead
 from nanny_ops.control.fleet.store import proxmox_store, storage_store
 from nanny_ops.control.patching import (
@@ -30,6 +30,7 @@ from nanny_ops.control.patching import (
     image,
     package_pattern,
     script_support,
+    updater,
 )
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.failure import hold_proposal
@@ -47,8 +48,8 @@ from nanny_ops.protocol.agents.policy import (
     how_to_allow,
     how_to_allow_order,
 )
-from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.text import times
 from nanny_ops.protocol.text.plural import counted
@@ -111,7 +112,7 @@ class Forecast:
         ``refusals`` adds why a target would get no order, for callers that draft none themselves.
         """
         names: dict[str, list[str]] = defaultdict(list)
-        for machine in self._machines:
+        for machine in self._without_left_alone() if refusals else self._machines:
             if refusals and (refusal := self._draft(machine)[1]):
                 names[f"{refusal} {forecast_protection.NOT_PATCHED}"].append(machine.name)
                 continue
@@ -122,6 +123,13 @@ class Forecast:
         if len(lines) > MAX_WARNINGS:
             return [*lines[:MAX_WARNINGS], f"{counted(len(lines) - MAX_WARNINGS, 'more warning')}."]
         return lines
+
+    def _without_left_alone(self) -> Sequence[Candidate]:
+        """Return the targets without the guests that get no order by design, which is no reason for a warning."""
+        if self._work.terms.script_id:
+            return self._machines
+        alone = left_alone.of_guests(self._tx, [machine.guest.id for machine in self._machines if machine.guest])
+        return [machine for machine in self._machines if machine.guest is None or machine.guest.id not in alone]
 
     def of(self, machine: Candidate) -> Outlook:
         """Return the outlook of one of the targets."""
@@ -173,6 +181,8 @@ class Forecast:
             yield f"Only containers are rehearsed. {forecast_protection.NOT_PATCHED}"
         if terms.update_images and terms.mode == "apply" and machine.guest is not None:
             yield from image.warnings(self._tx, terms, agent, machine.place)
+        if terms.run_updaters and terms.mode == "apply" and machine.guest is not None:
+            yield from updater.warnings(self._tx, agent, machine.place)
         yield from self._rolled_back.get((agent.id, machine.target), ())
 
     def _shield(self, machine: Candidate, agent: Agent, token: JobToken) -> Shield:
@@ -337,7 +347,7 @@ def _misspelt(tx: Tx, team_id: str, terms: PatchTerms) -> list[str]:
     return [
         f"No order has listed a package '{name}', so it probably {verb} nothing. Did you mean '{meant}'?"
         for verb, name in named
-        if not is_image(name)
+        if is_for_package_manager(name)
         and not package_pattern.is_known(name, known)
         and (meant := package_pattern.suggest(name, known))
     ]

@@ -21,8 +21,8 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.support.validators import tags
-from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Status
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import Hold, HoldScope
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -87,7 +87,8 @@ def begin(tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[S
         return fresh, ""
     sent = order.request_as(PatchSpec)
     known = set(sent.excluded)
-    missed = [hold for hold in fresh.request_as(PatchSpec).holds if hold.name not in known and not is_image(hold.name)]
+    holds = [hold for hold in fresh.request_as(PatchSpec).holds if is_for_package_manager(hold.name)]
+    missed = [hold for hold in holds if hold.name not in known]
     if not missed or sent.mode == "dry-run":
         return order, ""
     reason = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"

@@ -19,8 +19,9 @@ from nanny_ops.control.patching import hold, package_pattern
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.updaters import store as application_store
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol import image_name
+from nanny_ops.protocol import image_name, updater
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
 from nanny_ops.protocol.patch_batch import Select
@@ -119,6 +120,11 @@ def _package_hint(tx: Tx, row: HeldPackage) -> str:
         if any(image_name.matches(image, row.package) for image in running):
             return ""
         return f"'{row.package}' matches no image that a guest is known to run; see 'nanny-ops image list'."
+    if updater.is_application(row.package):
+        names = (item.name for one in application_store.statuses(tx, row.team_id) for item in one.application_statuses)
+        if any(updater.matches(name, row.package) for name in names):
+            return ""
+        return f"'{row.package}' matches no application that a guest is known to have; see 'nanny-ops updates'."
     known = package_store.names(tx, row.team_id)
     if package_pattern.is_known(row.package, known):
         return ""

@@ -42,7 +42,8 @@ def with_plan(
     if vmid is None:
         return replace(spec, update_images=False, accept_outside_data=[])
     if spec.update_images and (reason := obstacle(tx, agent)):
-        spec = replace(spec, update_images=False, accept_outside_data=[], images_obstacle=reason)
+        accepted = spec.accept_outside_data if spec.run_updaters else []
+        spec = replace(spec, update_images=False, accept_outside_data=accepted, images_obstacle=reason)
     if IMAGES not in agent.features:
         return spec
     guest = Guest.of(tx, patch_status_store.find(tx, *place))
@@ -96,8 +97,8 @@ def warnings(tx: Tx, terms: PatchOptions, agent: Agent, place: tuple[str, str]) 
 
 
 def without_packages(request: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the request of a patch that has no package to install; without images to update, that is a dry run."""
-    if request.get("update_images"):
+    """Return the request of a patch that has no package to install; without other work, that is a dry run."""
+    if request.get("update_images") or request.get("run_updaters"):
         return {**request, "only": [], "exclude": [*request["exclude"], "*"]}
     return {**request, "mode": "dry-run", "protect": "none"}
 

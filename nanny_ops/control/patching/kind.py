@@ -17,9 +17,10 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.fleet import guest_system, patch_status
+from nanny_ops.control.fleet import guest_system, left_alone
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import patch_status_store, snapshot_store
+from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, Verb, waiting_for
@@ -39,6 +40,7 @@ from nanny_ops.control.patching import (
     scheduled_scan,
     script_support,
     status_update,
+    updater,
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
@@ -113,11 +115,12 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if request.backup_storage == ANY_STORAGE:
             request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
         _refuse_held(request.only, held)
-        script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request.script_id))
+        script, node_script = _for_node(tx, agent, target, _choose_script(tx, person, agent, target, request.script_id))
         spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
         if request.mode == "dry-run" and scheduled_scan.tries_health_check(tx, person, key):
             spec = replace(spec, tries_health_check=True)
-        stored = options.spec_to_stored(image.with_plan(tx, spec, agent, key, target.vmid, now))
+        spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
+        stored = options.spec_to_stored(updater.with_plan(tx, spec, agent, key, target.vmid, now))
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(stored)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
@@ -153,6 +156,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             limit=spec.limit,
             release_upgrade=spec.release_upgrade,
             images=spec.images,
+            updaters=spec.updaters,
             **spec.shown(),
             expires_at=stamp(order.expires_at),
             created_at=stamp(order.created_at),
@@ -314,6 +318,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         stderr_truncated=result.stderr_truncated,
         package_count=result.package_count,
         image_count=result.image_count,
+        updated_applications=result.updated_applications,
         unprotected=result.unprotected,
         lost=result.lost,
         verdict=patch_verdict.of(order),
@@ -387,17 +392,32 @@ def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: tu
     return spec
 
 
-def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Script:
+def _choose_script(tx: Tx, person: Person, agent: Agent, target: Target, script_id: str) -> Script:
     """Return the script that is named, or the shipped one for the target, in a version that its node allows."""
     if script_id:
         return scripts.named(tx, script_id, [agent.team_id])
-    guest, families = target.guest, [agent.platform, agent.platform_family]
-    if guest is not None:
-        families = guest_system.system_names(guest) or families
-    words = patch_status.system_names(tx, agent, target.name, families)
-    if guest is not None and guest.kind == "qemu" and not named(words):
-        raise NoScriptForTarget(f"{guest_system.unknown_reason(tx, guest)} Or name a script with script_id.")
-    return scripts.among(tx, scripts.for_families(tx, words), policies.pinned_scripts(tx, agent))
+    script = scripts.for_families(tx, _system_names(tx, person, agent, target))
+    return scripts.among(tx, script, policies.pinned_scripts(tx, agent))
+
+
+def _system_names(tx: Tx, person: Person, agent: Agent, target: Target) -> list[str]:
+    """Return the names by which a script is chosen. Raises NoScriptForTarget, with ``kept_by`` if that is no fault."""
+    key = patch_status_store.target_key(agent.id, target.name)
+    kept = patch_status_store.find(tx, agent.cluster_pk or agent.id, key)
+    checked = kept.body if kept else {}
+    of_node = guest_system.with_checked([agent.platform, agent.platform_family], checked)
+    if (guest := target.guest) is None:
+        return of_node
+    evidence = Evidence(guest.kind, guest.ostype, guest.body, checked)
+    is_daily_check = person.id == scheduled_scan.SCAN_AUTHOR
+    if alone := left_alone.from_outside(evidence) if is_daily_check else left_alone.of(evidence):
+        raise NoScriptForTarget(alone.reason, kept_by=alone.kept_by)
+    if guest.kind == "lxc" and not guest.ostype:
+        return of_node
+    names = guest_system.system_names(evidence)
+    if not named(names):
+        raise NoScriptForTarget(guest_system.unknown_reason(tx, guest))
+    return names
 
 
 def _for_node(tx: Tx, agent: Agent, target: Target, script: Script) -> tuple[Script, str]:

@@ -149,6 +149,8 @@ def spec_to_stored(spec: PatchSpec) -> dict[str, Any]:
             stored[name] = msgspec.to_builtins(value)
     if spec.images is not None:
         stored["images"] = {name: value for name, value in stored["images"].items() if value}
+    if spec.updaters is not None:
+        stored["updaters"] = {name: value for name, value in stored["updaters"].items() if value}
     return stored
 
 
@@ -170,11 +172,13 @@ def _plain(options: PatchOptions) -> dict[str, Any]:
 
 
 def _check_images(options: PatchOptions) -> None:
-    if options.accept_outside_data and not options.update_images:
-        message = "accept_outside_data: has no effect without update_images (--images)."
+    if options.accept_outside_data and not (options.update_images or options.run_updaters):
+        message = "accept_outside_data: has no effect without update_images (--images) or run_updaters (--updaters)."
         raise ValidationFailed(message, field="accept_outside_data")
     if wrong := [name for name in options.accept_outside_data if not PROJECT.fullmatch(name)]:
-        message = f"{wrong[0][:64]!r} is not the name of a Compose project; see 'nanny-ops image list'"
+        message = (
+            f"{wrong[0][:64]!r} is not the name of a Compose project or an application; see 'nanny-ops image list'"
+        )
         raise ValidationFailed(f"accept_outside_data: {message}.", field="accept_outside_data")
 
 

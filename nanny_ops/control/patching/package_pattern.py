@@ -8,10 +8,12 @@ from fnmatch import fnmatchcase
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.updater import is_application
 
 #: The architecture that apt appends after a colon, and rpm after a dot.
 ARCHITECTURE = re.compile(r":[^:]*$|\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$")
 IMAGE = re.compile(r"image:[A-Za-z0-9*?][A-Za-z0-9*?._:/-]*")
+APPLICATION = re.compile(r"app:[A-Za-z0-9*?][A-Za-z0-9*?._-]{0,63}")
 
 
 def check(field: str, pattern: str) -> None:
@@ -19,6 +21,10 @@ def check(field: str, pattern: str) -> None:
     if is_image(pattern):
         if not IMAGE.fullmatch(pattern):
             raise ValidationFailed(f"{field}: {pattern!r} names no image; write it as 'image:postgres'.", field=field)
+    elif is_application(pattern):
+        if not APPLICATION.fullmatch(pattern):
+            message = f"{field}: {pattern!r} names no application; write it as 'app:homepage'."
+            raise ValidationFailed(message, field=field)
     elif not is_package(re.sub(r"[*?]", "a", pattern)):
         raise ValidationFailed(
             f"{field}: {pattern!r} is not the name of a package. Give one name, or a pattern with * for any text and ? "
@@ -31,7 +37,7 @@ def first_match(name: str, patterns: Collection[str]) -> str | None:
     """Return the name itself if it is among the patterns, else the first that matches it, in any architecture."""
     if name in patterns:
         return name
-    bare = ARCHITECTURE.sub("", name)
+    bare = bare_name(name)
     return next((pattern for pattern in patterns if fnmatchcase(name, pattern) or fnmatchcase(bare, pattern)), None)
 
 
@@ -50,4 +56,4 @@ def suggest(pattern: str, known: Collection[str]) -> str:
 
 def bare_name(name: str) -> str:
     """Return the name of a package without its architecture."""
-    return ARCHITECTURE.sub("", name)
+    return name if is_application(name) else ARCHITECTURE.sub("", name)

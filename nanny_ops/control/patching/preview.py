@@ -54,6 +54,8 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
             raise ValidationFailed(f"{name}: is inherited from the dry run of as_shown; omit it.", field=name)
     if request.update_images:
         raise ValidationFailed("update_images: a dry run binds only packages; omit as_shown.", field="update_images")
+    if request.run_updaters:
+        raise ValidationFailed("run_updaters: a dry run binds only packages; omit as_shown.", field="run_updaters")
     if request.mode != "apply":
         raise ValidationFailed("as_shown: is for mode apply.", field="as_shown")
     dry = order_service.get(tx, person, request.as_shown, "patch")

@@ -24,6 +24,7 @@ from nanny_ops.control.patching import (
     package,
     snapshot_update,
     status_update,
+    updater,
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
@@ -180,6 +181,7 @@ def ingest(
         return Ingested(order, f"The order has ended as {order.status}; its first result is kept.", False)
     _emit_rest(tx, order, metadata.report, outputs, now)
     kept = _kept(order, metadata, receipt) | image.summary(order, metadata.report)
+    kept |= updater.summary(order, metadata.report)
     if cause := _cleaned(caveats.why_unprotected(order, metadata, outcome)):
         kept["unprotected"], reason = cause, f"{reason} {caveats.UNPROTECTED}: {cause}".strip()
     changes = [_plain(change) for change in metadata.package_list]
@@ -220,7 +222,7 @@ def _remember(
 ) -> None:
     """Store what a result says about its target; ``changes`` is None if it has no list of packages."""
     if not is_void:
-        package.remember(tx, ended, changes, now, report)
+        package.remember(tx, ended, changes, now, report, status_update.inventory_of(tx, ended, report))
     snapshot_update.remember(tx, ended, metadata.report, now)
     has_looked = (ended.status == Status.COMPLETED or ended.outcome == Outcome.PARTIAL) and not is_void
     is_complete = has_looked and changes is not None and package.covers_all_packages(ended)

@@ -9,6 +9,7 @@ from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
 from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions, VersionLimit
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
+from nanny_ops.protocol.updater import UpdaterPlan, is_application
 
 #: Fields that are stored for every order; its options are stored only if they differ from their defaults.
 ALWAYS_STORED = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
@@ -58,6 +59,9 @@ class PatchSpec(PatchOptions):
     images: ImagePlan | None = None
     #: Why it does not update images although it was asked to.
     images_obstacle: str = ""
+    updaters: UpdaterPlan | None = None
+    #: Why it runs no updaters although it was asked to.
+    updaters_obstacle: str = ""
     #: What its rollout has made the limit of.
     follows_canary: bool = False
     min_age_hours: int = 0
@@ -70,8 +74,12 @@ class PatchSpec(PatchOptions):
         """Return the packages that it excludes: those that a user named, then those that are held."""
         held = dict.fromkeys(hold.name for hold in (*self.holds, *self.held_back))
         names = [*self.exclude, *(name for name in held if name not in self.exclude)]
-        # An agent that knows no images would pass their patterns to the script.
-        return [name for name in names if self.images is not None or not is_image(name)]
+        # An agent that knows no images or no updaters would pass their patterns to the script.
+        if self.images is None:
+            names = [name for name in names if not is_image(name)]
+        if self.updaters is None:
+            names = [name for name in names if not is_application(name)]
+        return names
 
     def shown(self) -> dict[str, Any]:
         """Return the fields that both its agent and the API get."""
@@ -97,6 +105,8 @@ class PatchSummary:
     package_count: int | None = None
     #: The number of services that got a new image.
     image_count: int = 0
+    #: The applications that got a new version, with their versions.
+    updated_applications: list[str] = field(default_factory=list)
     #: Why it ran without the snapshot or backup that it asked for.
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.

@@ -1,5 +1,6 @@
 """How every dry run and patch, including scheduled scans, updates the patch status of its target."""
 
+from collections.abc import Sequence
 from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any
@@ -9,18 +10,21 @@ from nanny_ops.control.applications import result as image_result
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import name_server, old_qemu
+from nanny_ops.control.fleet import left_alone, name_server, old_qemu
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.installed import CHECK_DUE
-from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
+from nanny_ops.control.fleet.store import package_set_store, patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.updaters import status as application_status
+from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.patch_report import REPOSITORY_MISSING, PatchReport
 from nanny_ops.protocol.text.clock import stamp
 
 #: Keys of a report that are stored.
@@ -41,6 +45,8 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     left = package.describe_left(tx, order.agent_id, order.target, report)
     body = {**before.body, **_report_fields(report), "not_installed": left}
     body.pop(CHECK_DUE, None)
+    is_named = bool(order.request_as(PatchSpec).script_id)
+    body = left_alone.after_order(body, report, is_named=is_named, is_complete=is_complete)
     if report is not None and report.release_upgrade is not None:
         body = _after_upgrade(before.body, body, report, order.id, now)
     body = fleet_readiness.without_outdated(before.body, body)
@@ -49,12 +55,17 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     after = replace(
         before, tried_at=now, trouble=problem, trouble_outcome=None if succeeded else order.outcome, body=body
     )
+    if report is not None and (missing := report.caution_text(REPOSITORY_MISSING)):
+        code = after.trouble_outcome if after.is_inconclusive else REPOSITORY_MISSING
+        after = replace(after, trouble=f"{missing[:1000]} {problem}".strip(), trouble_outcome=code)
     if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
         after = replace(after, trouble=before.trouble, trouble_outcome=before.trouble_outcome)
     if is_complete:
         after = replace(after, looked_at=now, operation_id=order.id, agent_id=order.agent_id)
     if report is not None and (plan := order.request_as(PatchSpec).images) is not None:
         after = image_result.remember(tx, after, order.id, plan, report, now)
+    if report is not None:
+        after = application_status.remember(after, report, now)
     patch_status_store.put(tx, after)
     _emit_restart(tx, order, before, after, now)
 
@@ -91,6 +102,20 @@ def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now
     if report is None or report.installed is None:
         return report
     return replace(report, installed=replace(report.installed, rows=[]))
+
+
+def inventory_of(tx: Tx, order: StoredOrder, report: PatchReport | None) -> Sequence[InstalledPackage]:
+    """Return the packages that an order has found installed at its end, after :func:`remember_installed`.
+
+    There are none if it has not reported them, or if the target has no pending update to compare with them.
+    """
+    if report is None or report.installed is None or report.rolled_back:
+        return ()
+    found = fleet_installed.of(_before(tx, order))
+    if found is None or not package_store.pending_of(tx, order.agent_id, order.target):
+        return ()
+    stored = package_set_store.get(tx, found.set_id)
+    return stored.packages if stored else ()
 
 
 def after_reboot(tx: Tx, order: StoredOrder, now: datetime) -> None:

@@ -30,6 +30,10 @@ _DUTIES = {
     "reboot_required": "needs a reboot",
     "security_updates_left": "security updates left",
 }
+#: The warnings whose detail says all.
+_TOLD_BY_DETAIL = frozenset({"no_protection", "left_out", "repository_missing", "left_for_node"})
+#: The reasons of a verdict that account for pending security updates.
+FIXES_LEFT = ("security_updates_left", "left_for_node")
 #: The patch status by target and name.
 Status = Mapping[tuple[str, str], UpkeepRow]
 
@@ -50,7 +54,7 @@ class Entry:
     has_open_fixes: bool
     #: Whether several runs in a row have not patched it.
     is_behind: bool
-    #: Why the selection has left it out as intended, such as ``excluded``; empty if it has not.
+    #: Why it was left out as intended, such as ``excluded`` or a ``KeptBy``; empty if it was not.
     left_out: str
 
     @property
@@ -83,7 +87,7 @@ def of_targets(
             troubles = [_problem(tx, target, proposed)]
         else:
             troubles = list(_warnings(tx, target, chosen, holds.days))
-        is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason("security_updates_left")
+        is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
         entries.append(
             Entry(
                 target=target,
@@ -93,10 +97,17 @@ def of_targets(
                 pending=_pending(target, row, chosen) if row else None,
                 has_open_fixes=is_done and row is not None and open_fixes(row, chosen) > 0,
                 is_behind=key in behind,
-                left_out=intended.get(key, "") if target.result == Result.SKIPPED else "",
+                left_out=_left_out(target, intended.get(key, ""), row),
             )
         )
     return entries
+
+
+def _left_out(target: ReportTarget, by_plan: str, row: UpkeepRow | None) -> str:
+    """Return why a target was skipped as intended; a guest may turn out to be an appliance only during the run."""
+    if target.result != Result.SKIPPED:
+        return ""
+    return by_plan or (row.kept_by if row else "")
 
 
 def open_fixes(row: UpkeepRow, chosen: Held) -> int:
@@ -142,7 +153,7 @@ def _warnings(tx: Tx, item: ReportTarget, chosen: Held, days: int) -> Iterator[R
     if verdict.level not in PASSED:
         return
     for reason in (reason for reason in verdict.reasons if reason.entry.level == "warning"):
-        lines = [reason.detail if reason.code in {"no_protection", "left_out"} else reason.describe()]
+        lines = [reason.detail if reason.code in _TOLD_BY_DETAIL else reason.describe()]
         advice = replace(verdict, reasons=[reason]).remedy(item.target, item.order_id)
         if reason.code == "reboot_required" and not (reason.names or reason.detail):
             lines = []  # its status says as much
@@ -175,11 +186,12 @@ def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | N
         return None
     if item.result == Result.CHECKED and row.package_state == row.state:  # its own item has the packages
         return None
-    if row.package_state == "pending" and not pending:  # all are held
+    if row.package_state == "up_to_date" or (row.package_state == "pending" and not pending):  # or all are held
         has_images = row.images is not None and bool(row.images.pending or row.images.unknown)
         return images.left(item, row, page_of(row)) if has_images else None
-    if row.package_state == "up_to_date":
-        return images.left(item, row, page_of(row))
+    verdict = verdict_of(item)
+    if verdict.level == "unknown" and verdict.changed is None:  # the numbers are from before a patch that was cut off
+        pending = security = 0
     fixes = f", with {at_least(counted(security, 'security fix'), row.unrated)}" if security else ""
     numbers = f"{counted(pending, 'update')}{fixes}." if pending else "Its updates are not known."
     return ReportItem(

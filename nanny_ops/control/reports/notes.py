@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.updater import TROUBLE, WHY_NOT_UPDATED
 
 Facts = dict[str, list[str]]
 #: Services, packages and files that a sentence names.
@@ -19,6 +20,8 @@ SENTENCES = {
     "checked": "Its services were checked after the patch, and were as healthy as before.",
     "rechecked": "Its services were checked again before this report.",
     "not_rechecked": "Its services were not checked again before this report.",
+    "applications": "Updated: {names}.",
+    "applications_left": "{names}",
     "images": "New images: {names}.",
     # The same images with their versions, which is said in place of their bare names.
     "image_versions": "New images: {names}.",
@@ -33,8 +36,16 @@ SENTENCES = {
     "unrehearsed_left": "Left, since its clone did not get that version: {names}.",
     "too_new": "Left until the minimum age is reached: {names}.",
     "images_held": "Images held back: {names}.",
+    # These, with old_kernels, are the codes of the script's cautions.
+    "major_version": "New major version: {names}.",
+    "overwritten": "Local changes were overwritten: {names}.",
+    "node_mismatch": "Perhaps too new for the node: {names}.",
+    "driver_update": "New driver, which containers that use the GPU must match after the node's next boot: {names}.",
+    "old_kernels": "Old kernels take up room: {names}. --autoremove removes those that were not installed by hand.",
     "conffiles": "{files} to merge: {names}.",
 }
+#: The reasons to leave an application that are worth a sentence, and that no verdict has said.
+_QUIET = WHY_NOT_UPDATED.keys() - TROUBLE - {"current", "only_packages"}
 _LEFT = {"tested_gone": "tested_gone", "untested": "untested_left", "newer_than_tested": "untested_left"}
 
 
@@ -55,6 +66,10 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
         facts |= {} if rechecked is None else {"rechecked" if rechecked else "not_rechecked": []}
     new = [item for item in report.images if not item.why]
     named = {
+        "applications": [item.headline() for item in report.updater_results if not item.why],
+        "applications_left": [
+            item.describe(rolled_back=False) for item in report.updater_results if item.why in _QUIET
+        ],
         "images": _images(report, ""),
         "image_versions": sorted({item.headline() for item in new}) if any(item.change() for item in new) else [],
         "release_notes": sorted({item.link for item in new if item.link}),
@@ -66,6 +81,8 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
         "untested_installed": list(report.untested),
         "conffiles": list(report.conffiles),
     }
+    for caution in report.cautions:
+        named.setdefault(caution.code, []).append(caution.subject)
     for package in report.left:
         kind = _LEFT.get(package.why, package.why)
         if package.why == "newer_than_tested" and "rehearsed" in facts:

@@ -13,7 +13,17 @@ from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.failure import held_versions
-from nanny_ops.control.reports import arrears, gains, held_back, images, patched, release_upgrades, results, wording
+from nanny_ops.control.reports import (
+    applications,
+    arrears,
+    gains,
+    held_back,
+    images,
+    patched,
+    release_upgrades,
+    results,
+    wording,
+)
 from nanny_ops.control.reports import entry as report_entry
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import summary as report_summary
@@ -142,6 +152,8 @@ def _gather(
     findings = finding_service.find(tx, [subject.team_id], now, "open")
     backed_up = _backed_up(targets, patches, status)
     findings = [finding for finding in findings if not _is_outdated(finding, backed_up)]
+    asked = {child.id for child in children if child.runs_updaters and child.mode == "apply"}
+    without_updaters = [item for item in targets if item.order_id not in asked]  # the others have said it
     return _Parts(
         entries=entries,
         stops=held_back.with_outlook(tx, subject, _stops(tx, subject, is_told=bool(causes))),
@@ -155,6 +167,7 @@ def _gather(
         unknown=[
             *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
             *images.unchecked(status.get((item.target, item.name)) for item in targets),
+            *applications.left(status.get((item.target, item.name)) for item in without_updaters),
         ],
         outlook=list(_outlook(subject, _zone(tx, subject))),
     )
@@ -170,6 +183,7 @@ def _summary(parts: _Parts) -> list[ReportSection]:
     closed = [gains.brief(item) for item in parts.cves if item.tone == "ok"]
     also = [
         *report_summary.untouched(entries),
+        *report_summary.left_alone(entries),
         *report_summary.chosen(entries),
         *(gains.brief(item) for item in parts.cves if item.tone != "ok"),
         *(replace(item, name=f"{item.name}: {item.lines[0]}", lines=[]) for item in parts.outside),

@@ -45,6 +45,7 @@ class Child(NamedTuple):
     scope: str
     #: Whether it only runs the probes of a target that was patched before.
     is_probe: bool | None
+    runs_updaters: bool | None
     started_at: datetime | None
     finished_at: datetime | None
     verdict: dict[str, Any] | None
@@ -100,6 +101,7 @@ def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Chil
         operations.c.agent_id,
         _SCOPE,
         operations.c.request["dry_run_probes"].as_boolean(),
+        operations.c.request["run_updaters"].as_boolean(),
         *operations.c["started_at", "finished_at", "verdict"],
     )
     query = query.select_from(_WITH_AGENTS).where(operations.c.team_id == team_id, _belongs(tx, parent_id, run))

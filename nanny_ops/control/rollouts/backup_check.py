@@ -6,7 +6,7 @@ the control plane do this: who names a storage may want the backup for its own s
 
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import backup_storage, forecast_protection, image
+from nanny_ops.control.patching import backup_storage, forecast_protection, image, updater
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
@@ -21,9 +21,13 @@ def applies(run: Run, target: Target, child: StoredOrder) -> bool:
         return False
     if policy.script_id or policy.hooks:  # they may have work that no list of packages shows
         return False
-    if policy.update_images and image.pending(run.tx, patch_status_store.find(run.tx, *target.place)):
+    status = patch_status_store.find(run.tx, *target.place)
+    if policy.update_images and image.pending(run.tx, status):
         return False
-    if run.request.continues and failure_history.of(patch_status_store.find(run.tx, *target.place)).damage:
+    # Without a snapshot, an updater runs only for an application that the admin has accepted.
+    if policy.run_updaters and policy.accept_outside_data and updater.pending(status):
+        return False
+    if run.request.continues and failure_history.of(status).damage:
         return False  # its check has to bring probes
     guest = proxmox_store.known_guest(run.tx, target.scope, child.vmid) if child.vmid else None
     if guest is None or not child.request_as(PatchSpec).backup_storage:

@@ -33,9 +33,9 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import CLONE_ONLY
-from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import VersionLimit
 
 #: The time that a try is given at least; the guest's earlier patches say little about two boots of a clone.
@@ -53,8 +53,8 @@ def begin(run: Run, target: Target) -> Target | None:
     if own.search.tries or own.search.has_given_up or own.is_hopeless:
         return None
     changes = [one for one in failure_history.tried(run.tx, patch) if one.action not in {*GONE, _NEW}]
-    # A single update is its own suspect, and a clone has no network to pull an image.
-    if len(changes) < 2 or any(is_image(one.name) for one in changes):
+    # A single update is its own suspect, and a clone has no network for an image or an updater.
+    if len(changes) < 2 or not all(is_for_package_manager(one.name) for one in changes):
         return None
     if not _can_try(run, agent_store.find(run.tx, patch.agent_id)) or not _may_put_off_halt(run):
         return None
@@ -213,6 +213,8 @@ def _as_try(child: StoredOrder, limit: VersionLimit) -> StoredOrder:
         update_images=False,
         accept_outside_data=[],
         images=None,
+        run_updaters=False,
+        updaters=None,
         limit=limit,
     )
     return child.with_request(spec)

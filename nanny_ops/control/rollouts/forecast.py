@@ -10,21 +10,21 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching import cve, estimate, hold, image
+from nanny_ops.control.patching import cve, estimate, hold, image, updater
 from nanny_ops.control.patching.failure import held_versions, repair_check
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
-from nanny_ops.control.rollouts import image_limit
+from nanny_ops.control.rollouts import image_limit, updater_limit
 from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
-from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, VERSIONS, WATCH
+from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import as_package
-from nanny_ops.protocol.rollout import PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
+from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
 
 #: Packages that usually require a reboot; a container has no kernel of its own.
@@ -101,6 +101,7 @@ class Planner:
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
             lacks=self._lacks(machine),
             images=images,
+            applications=self._applications(machine, known, outlook),
             serves_dns=policy.mode == "apply" and self.fleet.serves_dns(machine),
         )
         return Target(
@@ -153,6 +154,8 @@ class Planner:
         lacks = [name for name, is_used in used.items() if is_used and self._forecast.lacking(machine, name)]
         if policy.update_images and image.obstacle(self._tx, agent):
             lacks.append(IMAGES)
+        if policy.run_updaters and updater.obstacle(self._tx, agent):
+            lacks.append(UPDATERS)
         watches = any(probe.kind == "services" for probe in policy.probes)
         return [*lacks, WATCH] if watches and WATCH not in agent.features else lacks
 
@@ -182,6 +185,23 @@ class Planner:
         if self._terms.continues:
             plan = image_limit.with_suspects(plan, self._held_back, machine.place)
         return list(image_limit.forecast(plan, guest, self._excluded(machine), self._terms.policy.accept_outside_data))
+
+    def _applications(
+        self, machine: Candidate, known: patch_status_store.Upkeep, outlook: Outlook
+    ) -> list[PlannedApplication]:
+        policy = self._terms.policy
+        if not (policy.run_updaters and policy.mode == "apply" and known.applications):
+            return []
+        if machine.agent is None or updater.obstacle(self._tx, machine.agent):
+            return []
+        plan = updater.plan_of(known, self._now)
+        if self._terms.continues:
+            plan = updater_limit.without_suspects(plan, self._held_back, known)
+        plan = updater_limit.narrow(plan, self._terms, known, self._start, follows_canary=False)
+        excluded, has_snapshot = self._excluded(machine), outlook.protection == "snapshot"
+        return list(
+            updater_limit.forecast(plan, known, excluded, policy.accept_outside_data, has_snapshot=has_snapshot)
+        )
 
     def _packages(self, machine: Candidate) -> list[PlannedPackage]:
         policy, excluded = self._terms.policy, self._excluded(machine)

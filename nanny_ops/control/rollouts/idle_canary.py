@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
@@ -19,6 +20,7 @@ from nanny_ops.control.rollouts.ring import OWN_RING
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol import updater
 from nanny_ops.protocol.image_name import as_package
 from nanny_ops.protocol.operation import Outcome
 
@@ -62,6 +64,29 @@ def replace_one(run: Run, fleet: Availability) -> bool:
     return True
 
 
+def replace_appliances(run: Run, fleet: Availability) -> bool:
+    """Move the guests that have turned out to be left alone into the last ring; return whether there were any.
+
+    So they neither halt their ring nor use up its spare canary. If the first ring is empty then, it gets a new canary.
+    """
+    if run.is_last_ring or run.ring.skipped or not run.ring_counts()["skipped"]:
+        return False
+    skipped = {}
+    for target in rollout_store.in_state(run.tx, run.progress, "skipped"):
+        machine = fleet.find(target.place)
+        if machine is not None and machine.guest is not None:
+            skipped[machine.guest.id] = target
+    appliances = [skipped[key] for key in left_alone.of_guests(run.tx, skipped)]
+    if not appliances:
+        return False
+    needs_canary = run.progress.ring == 0 and run.ring_counts().total() == len(appliances)
+    for target in appliances:
+        _move(run, target, len(run.progress.rings) - 1)
+    if needs_canary and (waiting := _waiting(run)):
+        _promote(run, min(waiting, key=lambda target: (_is_away(run, fleet, target), _is_production(fleet, target))))
+    return True
+
+
 def _replace_failed(run: Run, fleet: Availability) -> None:
     """Try one more canary if the failure of the first says nothing about the others; else let the ring halt."""
     run.ring.has_spare = False
@@ -69,6 +94,7 @@ def _replace_failed(run: Run, fleet: Availability) -> None:
     plans = [rollout_store.plan_of(run.tx, target) for target in waiting]
     wanted = {package["name"] for plan in plans for package in plan["packages"] or ({"name": "*"},)}
     wanted |= {as_package(item["image"]) for plan in plans for item in plan.get("images", ())}
+    wanted |= {updater.as_package(item["name"]) for plan in plans for item in plan.get("applications", ())}
     if not all(_is_isolated(run, target, wanted) for target in rollout_store.in_state(run.tx, run.progress, "failed")):
         run.ring.accepted_failed = 0
     elif waiting:
@@ -89,7 +115,11 @@ def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
 
 
 def _promote(run: Run, successor: Target) -> None:
-    transition.change(run, successor, replace(successor, ring=0))
+    _move(run, successor, 0)
+
+
+def _move(run: Run, target: Target, ring: int) -> None:
+    transition.change(run, target, replace(target, ring=ring))
     # The hash covers the rings of the targets, and this move must not cost the approvals.
     run.progress.plan_hash = rollout_plan.load(run.tx, run.progress, run.request).digest()
 
@@ -99,10 +129,7 @@ def _waiting(run: Run) -> list[Target]:
     return [
         row
         for row, planned in rollout_plan.load(run.tx, run.progress, run.request).entries
-        if row.ring
-        and row.state == "pending"
-        and (planned.packages != [] or planned.image_updates)
-        and not planned.doubt
+        if row.ring and row.state == "pending" and planned.may_have_work and not planned.doubt
         if run.progress.rings[row.ring].name != OWN_RING
     ]
 

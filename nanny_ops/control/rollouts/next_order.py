@@ -85,13 +85,13 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
         child = clone_search.next_order(run, target, machine, child)
         if child.request_as(PatchSpec).clone_only:
             return child, orders
-        return _with_images_and_reboot(run, target, machine, child), orders
+        return _completed(run, target, machine, child), orders
     if backup_check.applies(run, target, child) and not version_limit.was_checked(run, target):
         child = child.with_request(replace(child.request_as(PatchSpec), mode="dry-run", protect="none"))
         is_check = True
     else:
         child, is_check = version_limit.apply(run, target, machine, child)
-        child = _with_images_and_reboot(run, target, machine, child)
+        child = _completed(run, target, machine, child)
     if second := clone_search.second_patch(run, target):
         orders = replace(orders, second_patch=second.id)
         if not is_check:
@@ -116,12 +116,13 @@ def _is_bound(run: Run) -> bool:
     return bool(request.approvers or request.plan_hash)
 
 
-def _with_images_and_reboot(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
-    """Give a patch its images, and tell that of a guest that a reboot may follow.
+def _completed(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
+    """Give a patch its images and updaters, and tell that of a guest that a reboot may follow.
 
     A node is not told so, since its reboot may be left out as futile.
     """
     child = version_limit.with_images(run, target, child, is_bound=_is_bound(run))
+    child = version_limit.with_updaters(run, target, child, is_bound=_is_bound(run))
     if machine.guest is None:
         return child
     return child.with_request(replace(child.request_as(PatchSpec), reboot=run.request.reboot))

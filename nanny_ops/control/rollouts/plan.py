@@ -57,6 +57,7 @@ LATER_POLICY = {
     "restart_services": False,
     "restart_except": [],
     "update_images": False,
+    "run_updaters": False,
     "accept_outside_data": [],
     "rehearse": False,
     "keep_backups": False,
@@ -94,6 +95,7 @@ class Plan:
                 plan.reboot,
                 plan.gap_in_hash(),
                 *plan.image_updates,
+                *plan.application_updates,
             )
             for row, plan in self.entries
         ]
@@ -371,7 +373,7 @@ def _accepted(
             rollout_order.draft(tx, request, target, "patch", "", now)
             accepted.append(target)
         except NoScriptForTarget as error:
-            refused.append(selection.skipped(target, "no_script", error.message))
+            refused.append(selection.without_script(target, error))
         except (Conflict, ValidationFailed) as error:
             refused.append(selection.skipped(target, "refused", error.message))
     return accepted, refused

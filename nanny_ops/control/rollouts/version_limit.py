@@ -17,7 +17,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import offered_store, package_store, patch_store
-from nanny_ops.control.rollouts import after_failure, image_limit
+from nanny_ops.control.rollouts import after_failure, image_limit, updater_limit
 from nanny_ops.control.rollouts import tested as rollout_tested
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
@@ -88,6 +88,21 @@ def with_images(run: Run, target: Target, child: StoredOrder, *, is_bound: bool)
     if run.request.continues:
         plan = image_limit.with_suspects(plan, after_failure.held_back_of(run), target.place)
     return child.with_request(replace(spec, images=plan))
+
+
+def with_updaters(run: Run, target: Target, child: StoredOrder, *, is_bound: bool) -> StoredOrder:
+    """Return a patch that leaves the applications which the rollout may not update."""
+    spec = child.request_as(PatchSpec)
+    if spec.updaters is None or not spec.run_updaters or spec.mode != "apply":
+        return child
+    plan, status = spec.updaters, patch_status_store.find(run.tx, *target.place)
+    if run.request.continues:
+        plan = updater_limit.without_suspects(plan, after_failure.held_back_of(run), status)
+    plan = updater_limit.narrow(plan, run.request, status, run.now, follows_canary=_follows_canary(run))
+    if is_bound and (planned := rollout_store.plan_of(run.tx, target))["packages"] is not None:
+        approved = [item["name"] for item in planned.get("applications", ()) if not item["why"]]
+        plan = updater_limit.within_plan(plan, approved)
+    return child.with_request(replace(spec, updaters=plan))
 
 
 def wait_reason(run: Run, target: Target) -> str:

@@ -10,6 +10,7 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import held_applications
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.patching.package_pattern import first_match
@@ -55,7 +56,10 @@ def _of_team(tx: Tx, team_id: str) -> list[HeldSuspect]:
         offered = [(row.name, row.candidate) for row in pending.get(target.place, ()) if _selects(terms, row)]
         if terms.update_images and held_back.on(target.place, images):
             offered += _offered_images(tx, target.place, images)
-        for version in held_back.on(target.place, offered):
+        versions = list(held_back.on(target.place, offered))
+        if terms.run_updaters:
+            versions += held_applications.of(held_back, patch_status_store.find(tx, *target.place))
+        for version in versions:
             if not first_match(version[0], terms.exclude):
                 held = found.setdefault(version, HeldSuspect(team_id, *version, held_back.suspects[version]))
                 held.targets[target.place] = target

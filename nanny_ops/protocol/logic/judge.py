@@ -15,6 +15,9 @@ from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import (
     INSTALLATION,
     LATENT,
+    NEXT_BOOT,
+    LEFT_FOR_NODE,
+    REPOSITORY_MISSING,
     SERVICE_LIST,
     PatchReport,
     ServiceChange,
@@ -22,6 +25,7 @@ from nanny_ops.protocol.patch_report import (
     restored,
 )
 from nanny_ops.protocol.text.clock import age_seconds, parse_reported
+from nanny_ops.protocol.updater import TROUBLE
 from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason
 
 #: Characters of a detail, and names of a reason, that a verdict keeps; the order has the rest.
@@ -91,6 +95,8 @@ class OrderFacts:
     unprotected: str = ""
     #: Why it has not updated the images that it was asked to.
     images_obstacle: str = ""
+    #: Why it has not run the updaters that it was asked to.
+    updaters_obstacle: str = ""
     report: PatchReport = field(default_factory=PatchReport)
 
     @classmethod
@@ -108,6 +114,7 @@ class OrderFacts:
             package_count=result.get("package_count") or 0,
             unprotected=result.get("unprotected", ""),
             images_obstacle=result.get("images_obstacle", ""),
+            updaters_obstacle=result.get("updaters_obstacle", ""),
             report=restored(report or {}),
         )
         return replace(facts, end=facts._name_end(order.kind, result))
@@ -180,6 +187,8 @@ def _has_happened(facts: Facts, patch: OrderFacts) -> bool:
     """Return whether the patch is what the verdict is about, and not an attempt that is repeated or was given up."""
     if patch.status in OPEN or (not patch.began and patch.outcome in {Outcome.CANCELLED, Outcome.EXPIRED}):
         return False
+    if facts.step == "patch" and patch.end is StepEnd.APPLIANCE:
+        return False
     if facts.step != "patch" or facts.state in {"", "succeeded", "failed"}:
         return True
     if facts.state == "missed":  # it has, if only its reboot was left out as futile
@@ -192,11 +201,14 @@ def _without_patch(facts: Facts) -> VerdictReason:
     if not state and patch is not None:
         if patch.status in OPEN:
             return _reason("running" if patch.status == Status.RUNNING else "queued")
-        return _reason("skipped" if patch.outcome == Outcome.CANCELLED else patch.outcome, patch.reason)
+        is_skipped = patch.outcome == Outcome.CANCELLED or patch.end is StepEnd.APPLIANCE
+        return _reason("skipped" if is_skipped else patch.outcome, patch.reason)
     if state in {"", "pending", "running"}:
         return _reason("running" if state == "running" else "queued")
     if state == "skipped":
         return _reason("skipped", facts.reason)
+    if state == "missed" and patch is not None and not patch.applies and patch.report.cautions_of(NEXT_BOOT):
+        return _reason("kernel_withheld", patch.report.caution_text(NEXT_BOOT))
     # A target that has succeeded has a patch, unless retention has deleted the order.
     return _reason(facts.outcome if facts.outcome and facts.outcome not in GOOD else Outcome.UNKNOWN, facts.reason)
 
@@ -214,6 +226,7 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason("no_protection", patch.unprotected)
     if patch.outcome in _INSTALLED and (patch.applies or facts.state):
         yield from _of_reboot(facts, patch)
+        yield from _of_cautions(patch.report)
     if patch.outcome in _INSTALLED and patch.applies:
         yield from _of_rest(facts, patch)
 
@@ -328,16 +341,29 @@ def _of_later_failure(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason
 
 def _of_reboot(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     report = patch.report
-    if facts.has_parent or facts.state in {"pending", "running"} or _was_rebooted(facts) or report.found == "stopped":
+    if facts.has_parent or facts.state in {"pending", "running"} or _was_rebooted(facts):
         return
-    if facts.step == "reboot" and facts.state in {"missed", "skipped"}:
-        yield _reason("reboot_required", facts.reason, report.reboot_why)
+    foreseen = report.caution_text(NEXT_BOOT)
+    refusal = facts.reboot.reason if facts.reboot and facts.reboot.end is StepEnd.NEXT_BOOT_UNSAFE else ""
+    if foreseen:  # the node has watched the services at once, since it did not expect a reboot
+        yield _reason("next_boot", refusal or foreseen)
+    elif report.found == "stopped":
+        return
+    elif facts.step == "reboot" and facts.state in {"missed", "skipped"}:
+        yield _reason("next_boot", refusal) if refusal else _reason("reboot_required", facts.reason, report.reboot_why)
         if report.watch is not None and facts.probe is None:  # the node has left its watch to after the reboot
             yield _reason("not_watched")
     elif report.reboot_required:
         yield _reason("reboot_required", names=report.reboot_why)
     elif report.reboot_required is None and facts.reboot_rule == "if-required" and _changed(patch, []):
         yield _reason("reboot_unknown")
+
+
+def _of_cautions(report: PatchReport) -> Iterator[VerdictReason]:
+    """Yield the warnings of the script that keep updates away until somebody acts; each has its own remedy."""
+    for code in (REPOSITORY_MISSING, LEFT_FOR_NODE):
+        if text := report.caution_text(code):
+            yield _reason(code, text)
 
 
 def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
@@ -348,17 +374,17 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     stale = [service.name for service in report.stale if service.why in {"failed", "still_stale"}]
     if stale and not _was_rebooted(facts):
         yield _reason("restart_required", names=stale)
-    if fixes := [package for package in report.left if package.security and package.why != "not_selected"]:
+    left = report.left
+    if report.cautions_of(LEFT_FOR_NODE):  # these have a reason of their own, and so has what needs them
+        waiting = {package.name for package in left if package.why == "node"}
+        left = [package for package in left if package.name not in waiting and waiting.isdisjoint(package.needs)]
+    if fixes := [package for package in left if package.security and package.why != "not_selected"]:
         holds = "; ".join(f"{package.name} is held back: {package.reason}" for package in fixes if package.reason)
         yield _reason("security_updates_left", holds, (package.name for package in fixes))
-    withheld = [package.name for package in report.left if package.why not in _LEFT_AS_ASKED]
+    withheld = [package.name for package in left if package.why not in _LEFT_AS_ASKED]
     if withheld and not patch.package_count:
         yield _reason("updates_withheld", names=withheld)
-    if images := [item for item in report.images if item.why in _IMAGE_TROUBLE]:
-        causes = dict.fromkeys(f"{item.project}: {WHY_LEFT.get(item.why, item.why)}" for item in images)
-        yield _reason("images_left", f"{'; '.join(causes)}.", (item.image for item in images))
-    elif patch.images_obstacle:
-        yield _reason("images_left", patch.images_obstacle)
+    yield from _beside_packages(patch)
     checks = [change for change in report.service_changes or () if change.kind == "check" and not change.lost]
     if critical := [change.name for change in checks if change.how == "failed"]:
         yield _reason("check_failing", names=critical)
@@ -367,6 +393,21 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     is_verified = report.watch is not None or any(probe.healthy for probe in probes)
     if patch.has_probes and changed and not is_verified and not any(_of_unproven(facts, patch)):
         yield _reason("not_verified", probes[0].reason if probes else "", (probe.name for probe in probes))
+
+
+def _beside_packages(patch: OrderFacts) -> Iterator[VerdictReason]:
+    """Yield the images and the applications that a patch was to update, and could not."""
+    report = patch.report
+    if images := [item for item in report.images if item.why in _IMAGE_TROUBLE]:
+        causes = dict.fromkeys(f"{item.project}: {WHY_LEFT.get(item.why, item.why)}" for item in images)
+        yield _reason("images_left", f"{'; '.join(causes)}.", (item.image for item in images))
+    elif patch.images_obstacle:
+        yield _reason("images_left", patch.images_obstacle)
+    if failed := [item for item in report.updater_results if item.why in TROUBLE]:
+        details = " ".join(f"{item.headline()}: {item.cause()}" for item in failed)
+        yield _reason("application_not_updated", details, (item.name for item in failed))
+    elif patch.updaters_obstacle:
+        yield _reason("application_not_updated", patch.updaters_obstacle)
 
 
 def _was_rebooted(facts: Facts) -> bool:

@@ -3,12 +3,14 @@
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
-from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, VERSIONS, WATCH
+from nanny_ops.protocol import kept_by
+from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutTerms
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import at_least, counted
+from nanny_ops.protocol.updater import WHY_NOT_UPDATED
 
 #: Names in one sentence, and sentences about targets that are unprotected or left out.
 MAX_NAMES, MAX_REASONS = 12, 10
@@ -50,10 +52,10 @@ def outline(plan: RolloutPlan) -> list[str]:
 
 
 def exceptions(plan: RolloutPlan) -> list[str]:
-    """Return only where a plan falls short of a patch with a snapshot: protection, images and known doubts."""
+    """Return only where a plan falls short of a patch with a snapshot: protection, what is left, and known doubts."""
     targets = _targets(plan)
     weak = () if plan.request.policy.protect == "none" else _weak_protection(targets)
-    return [*weak, *_images_left(targets), *_doubts(targets)]
+    return [*weak, *_images_left(targets), *_applications_left(targets), *_doubts(targets)]
 
 
 def unsaid(warnings: Iterable[str], described: Sequence[str]) -> list[str]:
@@ -81,8 +83,10 @@ def _name_servers(targets: Sequence[PlannedTarget]) -> list[str]:
 
 
 def _left_out(plan: RolloutPlan) -> Iterator[str]:
-    left_out = [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in plan.skipped if item.why != "template"]
-    return _by_reason("Left out", left_out)
+    others = [item for item in plan.skipped if item.why != "template" and not item.kept_by]
+    yield from _by_reason("Left out", [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in others])
+    if line := kept_by.line((item.name, item.kept_by) for item in plan.skipped if item.kept_by):
+        yield line
 
 
 def _why_canary(plan: RolloutPlan, ring: PlannedRing) -> str:
@@ -132,22 +136,29 @@ def _but(targets: Sequence[PlannedTarget], feature: str) -> str | None:
 
 def _names(targets: Sequence[PlannedTarget], none: str) -> str:
     """Name targets with their updates; several that have none share one remark, after the others."""
-    idle = [target for target in targets if target.packages == [] and not target.image_updates]
+    idle = [target for target in targets if not target.may_have_work]
     if len(idle) < 2:
         return join(_with_updates(target, none) for target in targets)
-    due = join(_with_updates(target, none) for target in targets if target.packages != [] or target.image_updates)
+    due = join(_with_updates(target, none) for target in targets if target.may_have_work)
     rest = f"{join(target.name for target in idle)}, with {none}"
     return f"{due}; also {rest}" if due else rest
 
 
 def _with_updates(target: PlannedTarget, none: str) -> str:
-    images = counted(len(target.image_updates), "image") if target.image_updates else ""
+    others = _beside_packages(target)
     if not target.packages:
-        return f"{target.name} ({'updates unknown' if target.packages is None else images or none})"
+        return f"{target.name} ({'updates unknown' if target.packages is None else others or none})"
     security = sum(bool(package.security) for package in target.packages)
     unrated = sum(package.security is None for package in target.packages)
     fixes = f", {at_least(security, unrated)} for security" if security else ""
-    return f"{target.name} ({counted(len(target.packages), 'update')}{fixes}{images and f', and {images}'})"
+    return f"{target.name} ({counted(len(target.packages), 'update')}{fixes}{others and f', and {others}'})"
+
+
+def _beside_packages(target: PlannedTarget) -> str:
+    parts = [counted(len(target.image_updates), "image")] if target.image_updates else []
+    due = [item for item in target.applications if not item.why]
+    parts += [f"{item.name} {item.newest}" if item.newest else f"the updater of {item.name}" for item in due]
+    return join(parts)
 
 
 def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -180,6 +191,19 @@ def _images_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     yield from _by_reason("Images left", [(f"Reason: {why}.", name) for why, name in dict.fromkeys(left)])
 
 
+def _applications_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    left = []
+    for target in targets:
+        for item in target.applications:
+            if not item.why:
+                continue
+            reason = f"Reason: {WHY_NOT_UPDATED.get(item.why, item.why)}."
+            if item.why == "no_snapshot":
+                reason += " To update one without a rollback, name it with --accept-outside-data."
+            left.append((reason, f"{item.name} on {target.name}"))
+    yield from _by_reason("Applications left", left)
+
+
 def _reboots(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> str:
     expected = join(target.name for target in targets if target.reboot == "yes")
     probably = f", probably on {expected}" if expected else ""
@@ -190,13 +214,21 @@ def _reboots(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> str:
     }.get(terms.reboot, f"The rule for reboots is '{terms.reboot}'.")
 
 
+def _further_updates(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    policy = terms.policy
+    if policy.update_images and (but := _but(targets, IMAGES)) is not None:
+        yield f"The images of Docker Compose projects are updated too{but}."
+        yield from _images_left(targets)
+    if policy.run_updaters and (but := _but(targets, UPDATERS)) is not None:
+        yield f"The updaters of applications run too{but}. They may run unsigned code from the internet in their guest."
+        yield from _applications_left(targets)
+
+
 def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
     policy, snapshots = terms.policy, any(target.protection == "snapshot" for target in targets)
     if policy.security_only:
         yield "Only security updates are installed."
-    if policy.update_images and (but := _but(targets, IMAGES)) is not None:
-        yield f"The images of Docker Compose projects are updated too{but}."
-        yield from _images_left(targets)
+    yield from _further_updates(terms, targets)
     if policy.cves:
         yield f"Only the updates that close {join(policy.cves)} are installed."
     if terms.min_age_hours and (but := _but(targets, VERSIONS)) is not None:
@@ -207,7 +239,8 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
     if policy.restart_services and (but := _but(targets, RESTART_SERVICES)) is not None:
         excepted = f", except {join(policy.restart_except)}" if policy.restart_except else ""
         yield f"Services that still use replaced files are restarted where that is safe{excepted}{but}."
-    if policy.probes or policy.update_images or any(hook.stage == "post" for hook in policy.hooks):
+    is_checked = policy.probes or policy.update_images or policy.run_updaters
+    if is_checked or any(hook.stage == "post" for hook in policy.hooks):
         only_services = not policy.hooks and all(probe.kind == "services" for probe in policy.probes)
         failure = "a service or port that ran before the patch is gone" if only_services else "a health check fails"
         undone = snapshots and policy.rollback == "auto"

@@ -3,7 +3,9 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
+from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.views.image import ImageCounts
+from nanny_ops.protocol.views.updater import ApplicationStatus
 
 #: ``unknown``: not checked recently, not completely, or only by an agent that is revoked or offline.
 UpkeepState = Literal["up_to_date", "pending", "unknown"]
@@ -47,3 +49,7 @@ class UpkeepRow:
     #: The container images of a guest; null if it has none. ``state`` includes them, ``package_state`` does not.
     images: ImageCounts | None = None
     package_state: UpkeepState | None = None
+    #: What keeps a guest current that nanny-ops leaves alone; its ``state`` is ``unknown``.
+    kept_by: KeptBy = ""
+    #: The applications of a guest that have an updater. One with a newer version makes ``state`` pending.
+    applications: list[ApplicationStatus] = field(default_factory=list)

@@ -3,14 +3,17 @@
 from collections.abc import Mapping
 from typing import Annotated, Any, get_args
 
+import msgspec
 import typer
 
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, show
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, print_lines, show
+from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.text.plural import at_least, counted
+from nanny_ops.protocol.views.updater import ApplicationStatus
 from nanny_ops.protocol.views.upkeep import Support, UpkeepState
 
 app = Noun("Pending updates and restarts.", cls=with_default("list"), no_args_is_help=False)
@@ -20,6 +23,7 @@ COLUMNS: dict[str, Column] = {
     "state": "state",
     "pending": "pending",
     "security": "security",
+    "application": "application",
     "skipped": Extra("left"),
     "restart": "restart",
     "system": Extra("system"),
@@ -50,17 +54,30 @@ def list_updates(
     filters |= {name: "true" for name, wanted in (("security", security), ("restart", restart)) if wanted}
     with connect() as client:
         found = client.upkeep(limit, **filters)
-    show(found if as_json else [_row(row) for row in found], COLUMNS, as_json=as_json)
+    columns = dict(COLUMNS)
+    if not any(row.get("applications") for row in found):
+        del columns["application"]
+    if as_json:
+        show(found, columns, as_json=True)
+        return
+    rows = [_row(row) for row in found if not row.get("kept_by")]
+    left_alone = kept_by.line((row["name"], row["kept_by"]) for row in found if row.get("kept_by"))
+    if rows or not left_alone:
+        show(rows, columns, as_json=False)
+    print_lines([left_alone])
 
 
 def waiting(kept: Mapping[str, Any] | None) -> str:
     """Format a guest's pending updates: ``12 (3 security)``, ``none``, or ``?`` if unknown."""
+    if kept and kept.get("kept_by"):
+        return "left alone"
     if not kept or kept["state"] == "unknown":
         return "?"
     security = f" ({_security(kept)} security)" if kept["security"] else ""
-    if kept.get("images_pending"):
-        images = counted(kept["images_pending"], "image")
-        return f"{kept['pending']}{security}, {images}" if kept["pending"] else images
+    others = [counted(kept["images_pending"], "image")] if kept.get("images_pending") else []
+    others += kept.get("applications_pending", [])
+    if others:
+        return ", ".join([f"{kept['pending']}{security}", *others] if kept["pending"] else others)
     return f"{kept['pending']}{security}" if kept["state"] == "pending" else "none"
 
 
@@ -84,4 +101,6 @@ def _row(record: dict[str, Any]) -> dict[str, Any]:
     until = record["supported_until"]
     counts = {"pending": "?" if record["pending"] is None else record["pending"], "security": _security(record)}
     text = f"{until} (ended)" if record["support"] == "ended" else until or record["support"]
+    applications = msgspec.convert(record.get("applications", []), list[ApplicationStatus])
+    counts["application"] = ", ".join(item.describe() for item in applications)
     return {**record, "restart": _restart(record), "who": label, "until": text, **counts}

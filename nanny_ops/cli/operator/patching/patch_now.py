@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_wait, suspect_prompt
-from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, OUTSIDE_DATA_HELP
+from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, OUTSIDE_DATA_HELP, UPDATERS_HELP
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, Yes, find_target
@@ -37,8 +37,9 @@ def now(
     security_only: Annotated[bool, typer.Option("--security-only", help="Install only security updates.")] = False,
     exclude: Annotated[list[str] | None, typer.Option(help="Packages to skip; repeatable.")] = None,
     images: Annotated[bool, typer.Option("--images", help=IMAGES_HELP, rich_help_panel=MORE)] = False,
+    updaters: Annotated[bool, typer.Option("--updaters", help=UPDATERS_HELP, rich_help_panel=MORE)] = False,
     accept_outside_data: Annotated[
-        list[str] | None, typer.Option(metavar="PROJECT", help=OUTSIDE_DATA_HELP, rich_help_panel=MORE)
+        list[str] | None, typer.Option(metavar="NAME", help=OUTSIDE_DATA_HELP, rich_help_panel=MORE)
     ] = None,
     no_reboot: Annotated[bool, typer.Option("--no-reboot", help="Do not reboot, even if that is required.")] = False,
     start_stopped: Annotated[
@@ -60,7 +61,7 @@ def now(
     if as_json and not (yes or dry_run):
         raise SettingsError("With --json nothing is asked; give --yes, or --dry-run.")
     policy: dict[str, Any] = {"security_only": security_only, "exclude": patch_choice.split_values(exclude)}
-    policy |= {"start_stopped": start_stopped, "rehearse": rehearse}
+    policy |= {"start_stopped": start_stopped, "rehearse": rehearse, "run_updaters": updaters}
     policy |= {"update_images": images, "accept_outside_data": patch_choice.split_values(accept_outside_data)}
     policy |= {"mode": "dry-run", "protect": "none", "probes": []} if dry_run else {}
     with connect() as client:

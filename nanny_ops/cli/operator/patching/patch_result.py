@@ -7,8 +7,9 @@ from nanny_ops.cli.operator.patching.patch_view import advice
 from nanny_ops.cli.terminal.table import print_lines, shortened, show
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
-from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPOSITORY_MISSING, PatchReport
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
+from nanny_ops.protocol.updater import TROUBLE
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: Packages, services and files that a line names.
@@ -21,6 +22,7 @@ _FAILURES: dict[str, str] = {
     Outcome.PARTIAL: "partly done",
     Outcome.UNKNOWN: "the result is unknown",
 }
+_WHY_LEFT = {"exception": "held", "node": "too new for the node"}
 _LATER_STEPS = {"reboot": "its reboot", "probe": "the check afterwards"}
 _BUT = {"degraded": ", but degraded", "unknown": ", but its health is unknown", "failed": ", but only in part"}
 
@@ -54,6 +56,9 @@ def show_ending(ending: Ending) -> None:
         details += _changes(order)
     if order is not None and order.report is not None and order.outcome in GOOD:
         details += _left(order.report, ending.verdict)
+    if order is not None and ending.outcome != Outcome.ROLLED_BACK:
+        details += _cautions(order, details)
+        details += _applications_left(order.report)
     print_lines([f"{ending.label}: {_headline(ending)}."])
     print_lines(details, indent=2)
     if order is not None and order.mode != "apply":
@@ -84,7 +89,11 @@ def _done(order: PatchOperation) -> str:
     if order.release_upgrade is not None:
         verb = "upgraded to" if order.outcome == Outcome.OK else "already runs"
         return f"{verb} Debian {order.release_upgrade.to}"
-    nothing = "no package has an update" if _has_untried_images(order) else "nothing to update"
+    nothing = "no package has an update" if _has_more_than_packages(order) else "nothing to update"
+    if order.report is not None and order.report.cautions_of(REPOSITORY_MISSING):
+        nothing = "no update in the repositories that it has"
+    elif order.report is not None and order.report.cautions_of(LEFT_FOR_NODE):
+        nothing = "no update can be installed"
     if order.mode == "apply":
         return "patched" if order.outcome == Outcome.OK else nothing
     if not packages:
@@ -93,6 +102,22 @@ def _done(order: PatchOperation) -> str:
     unrated = sum(package.security is None for package in packages)
     fixes = f", {at_least(security, unrated)} for security" if security else ""
     return f"{counted(len(packages), 'update')} pending{fixes}"
+
+
+def _has_more_than_packages(order: PatchOperation) -> bool:
+    """Return whether the guest may have updates of images or applications that this order has not installed."""
+    report = order.report or PatchReport()
+    current = {item.name for item in report.updater_results if item.why in ("current", "only_packages")}
+    return _has_untried_images(order) or any(item.name not in current for item in report.updaters or ())
+
+
+def _applications_left(report: PatchReport) -> list[str]:
+    """Return a line for each application that was not updated, unless the verdict names it."""
+    if report.updater_results:
+        quiet = [item for item in report.updater_results if item.why and item.why not in TROUBLE]
+        return [item.describe(rolled_back=False) for item in quiet]
+    labels = [f"{item.name} {item.version}".rstrip() for item in report.updaters or ()]
+    return [f"Not a package: {first_of(labels, NAMED)}. A patch with --updaters runs its updater."] if labels else []
 
 
 def _has_untried_images(order: PatchOperation) -> bool:
@@ -126,6 +151,7 @@ def _changes(order: PatchOperation) -> Iterator[str]:
     if report.rehearsal is not None and report.rehearsal.result == "passed":
         yield report.rehearsal.summary()
     named = {
+        "Updated": order.updated_applications,
         "New images": sorted({item.headline() for item in report.images if not item.why}),
         "Release notes": sorted({item.link for item in report.images if item.link and not item.why}),
         "Restarted": report.restarted,
@@ -147,11 +173,18 @@ def _left(report: PatchReport, verdict: TargetVerdict | None) -> list[str]:
     """Return a line for the updates that were left, unless the verdict names them."""
     said = {name for reason in (verdict.reasons if verdict else ()) for name in reason.names}
     left = [
-        f"{package.name} ({'held' if package.why == 'exception' else package.why.replace('_', ' ')})"
+        f"{package.name} ({_WHY_LEFT.get(package.why) or package.why.replace('_', ' ')})"
         for package in report.left
         if package.name not in said
     ]
     return [f"Left: {first_of(left, NAMED)}"] if left else []
+
+
+def _cautions(order: PatchOperation, said: Sequence[str]) -> list[str]:
+    """Return the warnings of the script that no line has yet; a patch that has failed may not have got that far."""
+    if order.report is None or order.outcome not in {*GOOD, Outcome.PARTIAL}:
+        return []
+    return [caution.text for caution in order.report.cautions if not any(caution.text in line for line in said)]
 
 
 def _show_pending(order: PatchOperation) -> None:

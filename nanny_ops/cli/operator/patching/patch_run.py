@@ -34,7 +34,8 @@ Careful = Annotated[bool, typer.Option("--careful", help="Install, with a snapsh
 
 EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
 IMAGES_HELP = "Also update the images of Docker Compose projects."
-OUTSIDE_DATA_HELP = "Update it despite data outside the snapshot; no rollback then."
+UPDATERS_HELP = "Also run the updaters of applications, such as community-scripts' update."
+OUTSIDE_DATA_HELP = "Update this project or application despite data outside the snapshot; no rollback then."
 #: The selection of --cve without any other.
 EVERY_KIND = {"kinds": ["host", "lxc", "qemu"]}
 #: Options whose names and values are those of the order.
@@ -132,8 +133,9 @@ class RawOptions:
         ),
     ] = ""
     images: Annotated[bool, typer.Option(help=IMAGES_HELP, rich_help_panel=METHOD_PANEL)] = False
+    updaters: Annotated[bool, typer.Option(help=UPDATERS_HELP, rich_help_panel=METHOD_PANEL)] = False
     accept_outside_data: Annotated[
-        Words, typer.Option(metavar="PROJECT", help=OUTSIDE_DATA_HELP, rich_help_panel=METHOD_PANEL)
+        Words, typer.Option(metavar="NAME", help=OUTSIDE_DATA_HELP, rich_help_panel=METHOD_PANEL)
     ] = None
     script_args: Annotated[
         str, typer.Option(help="Further arguments for the script.", rich_help_panel=METHOD_PANEL)
@@ -274,6 +276,7 @@ def _order(typed: RawOptions) -> dict[str, Any]:
         "cves": patch_choice.split_values(typed.cve),
         "restart_except": patch_choice.split_values(typed.restart_except),
         "update_images": typed.images,
+        "run_updaters": typed.updaters,
         "accept_outside_data": patch_choice.split_values(typed.accept_outside_data),
         "script_id": typed.script,
         "timeout_seconds": typed.timeout,

@@ -232,6 +232,7 @@ def _show_report(report: PatchReport, *, is_explained: bool) -> None:
         "failed steps": failures(step for step in report.steps if step.outcome == "failed"),
         "containers": _containers(report),
         "target now": report.left_in,
+        "applications": _applications(report),
         "notes": report.notes,
     }
     if any(value not in (None, "", []) for value in fields.values()):
@@ -240,6 +241,12 @@ def _show_report(report: PatchReport, *, is_explained: bool) -> None:
     if report.left:
         print()
         show([asdict(package) for package in report.left], SKIPPED_COLUMNS, as_json=False, title="Packages left")
+
+
+def _applications(report: PatchReport) -> list[str]:
+    if report.updater_results:
+        return [item.describe(rolled_back=report.rolled_back) for item in report.updater_results]
+    return [f"{item.name} {item.version}".rstrip() for item in report.updaters or ()]
 
 
 def _containers(report: PatchReport) -> str | None:

@@ -66,6 +66,7 @@ upkeep = Table(
     Column("body", JSON, nullable=False),
     Column("trouble_outcome", String(32)),
     Column("images", JSON(none_as_null=True)),
+    Column("applications", JSON(none_as_null=True)),
     Index("ix_upkeep_team_id", "team_id"),
 )
 

@@ -11,12 +11,17 @@ from sqlalchemy import ColumnElement, bindparam, delete, false, func, insert, se
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.protocol.patch_report import REPOSITORY_MISSING
 from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.views.updater import ApplicationStatus
 
 #: Maximum targets that a query names; beyond that whole clusters are read.
 MAX_KEYS_PER_QUERY = 1_000
-#: Outcomes of a run that may have seen updates and did not report them all.
-INCONCLUSIVE = ("partial", "quarantined", "script_failed", "timed_out", "bad_output", "disk_full", "rollback_failed")
+#: Outcomes of a run that may have seen updates and did not report them all, and the trouble of one that could not.
+INCONCLUSIVE = (
+    "partial", "quarantined", "script_failed", "timed_out", "bad_output", "disk_full", "rollback_failed",
+    REPOSITORY_MISSING,
+)  # fmt: skip
 #: Built once, since each result uses them.
 _OF_TARGET = (upkeep.c.scope == bindparam("scope")) & (upkeep.c.target == bindparam("target"))
 _FIND, _DELETE, _ADD = select(upkeep).where(_OF_TARGET), delete(upkeep).where(_OF_TARGET), insert(upkeep)
@@ -42,15 +47,27 @@ class Upkeep:
     trouble: str = ""
     #: The last report; keys of PatchReport.
     body: dict[str, Any] = field(default_factory=dict)
-    #: The outcome of the order that ``trouble`` is about, if it is about one.
+    #: The outcome of the order that ``trouble`` is about, if it is about one; or ``repository_missing``.
     trouble_outcome: str | None = None
     #: The fields of ``ImageCounts``; None for a target without containers.
     images: dict[str, int] | None = None
+    #: Its applications with an updater, as ``updaters.status.Application``; None for a target without any.
+    applications: list[dict[str, Any]] | None = None
+
+    @property
+    def application_statuses(self) -> list[ApplicationStatus]:
+        """Return the version of each application, and whether there is a newer one."""
+        return [ApplicationStatus(**item["status"]) for item in self.applications or ()]
 
     @property
     def is_inconclusive(self) -> bool:
         """Return whether more updates may be pending than are known, because a run failed since the last check."""
         return self.trouble_outcome in INCONCLUSIVE
+
+    @property
+    def lacks_repository(self) -> bool:
+        """Return whether its last check has succeeded, but has missed a repository; ``trouble`` names that."""
+        return self.trouble_outcome == REPOSITORY_MISSING
 
     @property
     def unreadable(self) -> str:
@@ -65,8 +82,9 @@ class Pending:
     count: int
     security: int
     undecided: int
-    #: Container images with updates; only selections count them.
+    #: Container images and applications with updates; only selections count them.
     images: int = 0
+    applications: int = 0
 
 
 def host_key(agent_id: str) -> str:
@@ -148,9 +166,11 @@ def without_reports(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Upk
     """Return the patch status in some teams with empty bodies, which take most of the time to read."""
     columns = select(*(column for column in upkeep.c if column is not upkeep.c.body))
     found = {}
-    for *values, outcome, images in tx.connection.execute(columns.where(upkeep.c.team_id.in_(teams))):
+    for *values, outcome, images, applications in tx.connection.execute(columns.where(upkeep.c.team_id.in_(teams))):
         row = Upkeep(*values)
-        row.trouble_outcome, row.images = outcome, images
+        row.trouble_outcome = outcome
+        row.images = images
+        row.applications = applications
         found[row.scope, row.target] = row
     return found
 

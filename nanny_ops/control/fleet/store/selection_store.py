@@ -165,6 +165,12 @@ def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
     found |= patch_status_store.pending(tx, teams)
     for row in tx.connection.execute(scanned.add_columns(upkeep.c.images).where(trusted, upkeep.c.images.is_not(None))):
         found[row.scope, row.target] = replace(found[row.scope, row.target], images=row.images["pending"])
+    with_applications = scanned.add_columns(upkeep.c.applications).where(trusted, upkeep.c.applications.is_not(None))
+    for scope, target, applications in tx.connection.execute(with_applications):
+        statuses = patch_status_store.Upkeep(scope, target, "", applications=applications).application_statuses
+        found[scope, target] = replace(
+            found[scope, target], applications=sum(one.state == "pending" for one in statuses)
+        )
     return found
 
 

@@ -20,6 +20,9 @@ HEALTHY = "Its services were checked after the patch, and are as healthy as befo
 UNCHECKED = "The updates are installed. No health check has compared its services."
 _DOING = {"reboot": "The updates are installed, and a reboot follows.", "probe": "Its services are being checked."}
 
+#: The names that options of a patch have in the form of a guest, where they differ.
+_FORM_FIELDS = {"update_images": "images", "run_updaters": "updaters"}
+
 
 @dataclass(frozen=True)
 class PatchResult:
@@ -52,7 +55,7 @@ def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now:
     result = PatchResult(verdict, tone, lines, later, _snapshot_id(tx, person, order, verdict, now))
     may_patch = order.team_id in person.teams_as("operator")
     if may_patch and verdict and verdict.breakage and (rest := next_steps.remainder(tx, order)):
-        options = [("images" if name == "update_images" else name, "true") for name in rest.options]
+        options = [(_FORM_FIELDS.get(name, name), "true") for name in rest.options]
         query = urlencode([*(("exclude", name) for name in rest.exclude), *options])
         return replace(result, others=rest.updates, others_query=query)
     return result

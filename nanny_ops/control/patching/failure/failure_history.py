@@ -13,8 +13,9 @@ import msgspec
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, status_update
+from nanny_ops.control.patching import image, status_update, updater
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
@@ -24,6 +25,7 @@ from nanny_ops.control.patching.failure.suspect_ranking import Ranking
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Search
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.options import UNIT
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import failure_history_store, package_store, patch_store
 from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
@@ -140,15 +142,23 @@ def on_clone(report: PatchReport) -> list[PackageChange]:
 
 
 def changes_of(tx: Tx, order_id: str) -> list[PackageChange]:
-    """Return the versions that a patch has installed, of packages and of images."""
-    return [*patch_store.changes_of(tx, order_id), *image.changes(tx, order_id)]
+    """Return the versions that a patch has installed, of packages, images and applications."""
+    return [*patch_store.changes_of(tx, order_id), *image.changes(tx, order_id), *_releases(tx, order_id)]
+
+
+def _releases(tx: Tx, order_id: str) -> list[PackageChange]:
+    patch = order_store.find(tx, order_id)
+    if patch is None or not patch.request_as(PatchSpec).run_updaters:
+        return []
+    (report,) = _reports(tx, patch, ())
+    return updater.changes(report, patch_status_store.find(tx, *status_update.place(tx, patch)))
 
 
 def rank(tx: Tx, patch: StoredOrder, changes: Sequence[PackageChange], looks: Sequence[str] = ()) -> Ranking:
     """Rank changes of a failed patch; ``looks`` are later orders that have checked its target."""
     reports = _reports(tx, patch, looks)
     named = next((report.suspects for report in reports if report.suspects), [])
-    if image.was_own_fault(reports[-1]):
+    if image.was_own_fault(reports[-1]) or updater.was_outage(reports[-1]):
         changes = []
     versions = [(change.name, change.version) for change in changes]
     return suspect_ranking.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))
@@ -275,9 +285,10 @@ def _reports(tx: Tx, patch: StoredOrder, looks: Sequence[str]) -> list[PatchRepo
 
 
 def _pending(tx: Tx, patch: StoredOrder) -> set[str]:
-    images = image.pending(tx, patch_status_store.find(tx, *status_update.place(tx, patch)))
-    images -= {change.name for change in image.changes(tx, patch.id)}
-    return images | {row.name for row in package_store.pending_of(tx, patch.agent_id, patch.target)}
+    status = patch_status_store.find(tx, *status_update.place(tx, patch))
+    others = image.pending(tx, status) | updater.pending(status)
+    others -= {change.name for change in (*image.changes(tx, patch.id), *_releases(tx, patch.id))}
+    return others | {row.name for row in package_store.pending_of(tx, patch.agent_id, patch.target)}
 
 
 def _name(tx: Tx, patch: StoredOrder, place: Place) -> str:

@@ -13,14 +13,22 @@ from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import MAX_NAMED
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
 from nanny_ops.protocol.rollout import RolloutTerms
-from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.updater import is_application
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
 
-_FLAGS = {"security_only": "--security-only", "rehearse": "--rehearse", "update_images": "--images"}
+_FLAGS = {
+    "security_only": "--security-only",
+    "rehearse": "--rehearse",
+    "update_images": "--images",
+    "run_updaters": "--updaters",
+}
 
 
 @dataclass(frozen=True)
@@ -67,6 +75,7 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         else:
             why = "it was the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
             found.append(f"Suspect: {held_versions.describe(ranking.likeliest)} ({why}).")
+    found += _overwritten(tx, patch)
     own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
     if own.order_id == patch.id and _has_only_stopped(patch, own):
         found += _after_stop(own, is_scheduled=goes_on(tx, patch))
@@ -100,6 +109,19 @@ def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
     return [version for version in own.guilty if version in tried]
 
 
+def _overwritten(tx: Tx, patch: StoredOrder) -> list[str]:
+    """Return a sentence on the owner's changes that a patch has replaced, which may be what broke the target."""
+    cautions = restored(patch_store.report_of(tx, patch.id) or {}).cautions_of(OVERWRITTEN)
+    if not cautions:
+        return []
+    files = first_of([f"{caution.subject} (of {caution.package})" for caution in cautions], MAX_NAMED)
+    sentence = (
+        f"The update overwrites local changes to {files}. If that is the cause, holding a version back does not fix "
+        "it, since each later one does the same: move the change to /etc, or use dpkg-divert."
+    )
+    return [sentence]
+
+
 def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:
     """Return whether dpkg has failed for a package, while the target works on with its other updates."""
     return patch.outcome == Outcome.SCRIPT_FAILED and not own.damage
@@ -124,6 +146,10 @@ def _of_schedule(own: FailureHistory, others: int) -> str:
         return "Next: the schedule leaves it out until it is repaired."
     if not own.search.held:
         return "Next: the next run tries again."
+    if all(is_application(name) for name, _ in own.search.held):
+        # Where no newer release can be learnt, nothing but the admin ends the hold.
+        held = held_versions.describe(own.search.held)
+        return f"Next: the schedule holds back {held} until a newer version is known, or until you release it."
     rest = f", and installs the {counted(others, 'other update')}" if others else " until there is a newer version"
     return f"Next: the next run holds back {held_versions.describe(own.search.held)}{rest}."
 

@@ -8,7 +8,7 @@ from pydantic import BaseModel, Field
 from nanny_ops.control.applications import query as image_query
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
-from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.rollouts import api as rollout_api
@@ -24,6 +24,7 @@ class Choice(BaseModel):
     """What the form chooses; ``accept`` has Compose projects with data outside the snapshot."""
 
     images: bool = False
+    updaters: bool = False
     accept: list[str] = []
     exclude: list[str] = []
     security_only: bool = False
@@ -50,7 +51,15 @@ async def show_guest_patch(visit: AsVisit, guest_id: str, choice: Annotated[Choi
     warnings = plan_words.unsaid([f"{guest.name}: {text}" for text in plan.warnings(brief=True)], described)
     rows = await visit.control.database.read(lambda tx: image_query.rows(tx, visit.person.teams, visit.now, guest_id))
     outside = sorted({row.project for row in rows if row.outside_data and not row.why})
-    form = {"has_images": bool(rows), "outside": outside, "choice": choice, "left_out": left_out}
+    place = (guest.scope, f"{guest.kind}:{guest.vmid}")
+    status = await visit.control.database.read(lambda tx: patch_status_store.find(tx, *place))
+    form = {
+        "applications": status.application_statuses if status else [],
+        "has_images": bool(rows),
+        "outside": outside,
+        "choice": choice,
+        "left_out": left_out,
+    }
     return visit.render("guest_patch.html", guest=guest, plan=plan, described=described, warnings=warnings, **form)
 
 
@@ -85,5 +94,6 @@ def _request(guest: Guest, choice: Choice) -> rollout_api.RolloutOrder:
     name = guest.name[:128] if guest.name.isprintable() else str(guest.vmid)
     policy = choice.model_dump(include={"rehearse", "exclude", "security_only"})
     policy |= {"update_images": choice.images, "accept_outside_data": choice.accept if choice.images else []}
+    policy |= {"run_updaters": choice.updaters}
     values = {"name": name, "select": select, "rings": [], "team_id": guest.team_id, "policy": policy}
     return parse(rollout_api.RolloutOrder, careful.terms(values))

@@ -54,7 +54,8 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     policy["restart_except"] = _words(sent, "restart_except", base.policy.restart_except) * policy["restart_services"]
     policy["update_images"] = text(sent, "update_images", "true" if base.policy.update_images else "") == "true"
     accepted = _words(sent, "accept_outside_data", base.policy.accept_outside_data)
-    policy["accept_outside_data"] = accepted if policy["update_images"] else []
+    policy["run_updaters"] = text(sent, "run_updaters", "true" if base.policy.run_updaters else "") == "true"
+    policy["accept_outside_data"] = accepted if policy["update_images"] or policy["run_updaters"] else []
     if policy["backup_storage"] == careful.ANY_STORAGE and policy["protect"] in {"none", "require-snapshot"}:
         policy["backup_storage"] = ""
     return values | {

@@ -141,7 +141,7 @@ def _is_usual(old: Schedule | None, preview: Schedule | None, base: ScheduleRequ
     names = ("mode", "protect", "backup_storage", "probes", "security_only", "exclude", "restart_services", "rehearse")
     same = all(
         getattr(preview.policy, name) == getattr(base.policy, name)
-        for name in (*names, "update_images", "keep_backups")
+        for name in (*names, "update_images", "run_updaters", "keep_backups")
     )
     terms = ("rings", "reboot", "approvers", "versions", "if_gone", "if_untested", "min_age_hours", "after_failure")
     return same and all(

@@ -92,8 +92,11 @@ options:
   update_images:
     description: Also update the images of the Docker Compose projects in a guest.
     type: bool
+  run_updaters:
+    description: Also run the updaters of the applications in a guest, such as C(update) of community-scripts.
+    type: bool
   accept_outside_data:
-    description: Projects that are updated although they have data outside the snapshot, without an automatic rollback.
+    description: Projects and applications that are updated although no snapshot covers their data, without a rollback.
     type: list
     elements: str
   bake_seconds:

@@ -42,6 +42,7 @@ ORDER = (
     "restart_services",
     "restart_except",
     "update_images",
+    "run_updaters",
     "accept_outside_data",
     "bake_seconds",
     "hooks",

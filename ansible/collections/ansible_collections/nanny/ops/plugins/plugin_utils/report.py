@@ -34,11 +34,15 @@ AGENT_FIELDS = {
     "discarded_seconds": None,
     "watch": None,
     "unreadable": None,
+    "appliance": "",
     "evidence": [],
     "suspects": [],
+    "cautions": [],
     "applications": None,
     "images": [],
     "outside_data": [],
+    "updaters": None,
+    "updater_results": [],
     "release_upgrade": None,
     "rehearsal": None,
     "dns_addresses": None,
@@ -164,6 +168,12 @@ def service_changes(stdout):
     if before is None or after is None:
         return None
     return [change.record() for change in profile.compare(before, after)[: LIMITS["steps"]]]
+
+
+def next_boot(stdout):
+    """Return what the script says that the next boot would lack; empty if nothing."""
+    found = [record for record in _records(stdout) if record.get("code") == "next_boot"]
+    return " ".join(_text(record, "text", PATH) for record in found)
 
 
 def losses(report):

@@ -1,0 +1,29 @@
+"""What a report says of the applications that its patches have not updated."""
+
+from collections.abc import Iterable, Iterator
+
+from nanny_ops.control.reports.target_item import NAMED
+from nanny_ops.protocol.report import ReportItem
+from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.views.updater import ApplicationStatus
+from nanny_ops.protocol.views.upkeep import UpkeepRow
+
+HOW_TO_UPDATE = "A patch or a schedule with --updaters runs their updaters."
+HOW_TO_ASK = "The setting application_checks lets the control plane look for newer versions."
+
+
+def left(rows: Iterable[UpkeepRow | None]) -> Iterator[ReportItem]:
+    """Yield one item for the old applications, and one for those that may be old, lest they pass as up to date."""
+    found = [(row, item) for row in rows if row for item in row.applications]
+    if old := [_named(row, item) for row, item in found if item.state == "pending"]:
+        name = f"{counted(len(old), 'application')} not updated: {first_of(old, NAMED)}"
+        yield ReportItem(name=name, advice=HOW_TO_UPDATE)
+    if unknown := [(row, item) for row, item in found if item.state in ("unknown", "unchecked")]:
+        names = first_of([_named(row, item) for row, item in unknown], NAMED)
+        advice = HOW_TO_ASK if any(item.state == "unchecked" for _, item in unknown) else HOW_TO_UPDATE
+        yield ReportItem(name=f"{counted(len(unknown), 'application')} not checked for updates: {names}", advice=advice)
+
+
+def _named(row: UpkeepRow, item: ApplicationStatus) -> str:
+    words = item.describe() if item.state == "pending" else item.label
+    return words if row.name.lower() == item.name else f"{words} on {row.name}"

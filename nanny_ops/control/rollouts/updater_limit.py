@@ -1,0 +1,65 @@
+"""Which updaters the targets of a rollout run: those of its approved plan, for releases old enough and not suspect."""
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching.failure import held_applications
+from nanny_ops.control.patching.failure.held_versions import HeldBack
+from nanny_ops.control.updaters import status as application_status
+from nanny_ops.protocol.rollout import PlannedApplication, RolloutTerms
+from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.updater import PREFIX, LeftApplication, UpdaterPlan
+
+
+def narrow(
+    plan: UpdaterPlan, terms: RolloutTerms, status: Upkeep | None, now: datetime, *, follows_canary: bool
+) -> UpdaterPlan:
+    """Return a plan that keeps to the rollout's rules for versions; an updater always installs the newest."""
+    if follows_canary and terms.if_untested != "install":
+        return _only(plan, (), "untested")
+    if not terms.min_age_hours:
+        return plan
+    before = stamp(now - timedelta(hours=terms.min_age_hours))
+    known = [item.status for item in application_status.of(status)]
+    young = [item.name for item in known if item.first_seen_at and item.first_seen_at > before]
+    current = [item.name for item in known if item.state == "up_to_date"]
+    plan = _leaving(_leaving(plan, young, "too_new"), current, "current")
+    return _only(plan, plan.wanted, "age_unknown")
+
+
+def without_suspects(plan: UpdaterPlan, held_back: HeldBack, status: Upkeep | None) -> UpdaterPlan:
+    """Return a plan that leaves the applications whose newest release has broken a guest."""
+    return _leaving(plan, [name.removeprefix(PREFIX) for name, _ in held_applications.of(held_back, status)], "suspect")
+
+
+def within_plan(plan: UpdaterPlan, approved: Collection[str]) -> UpdaterPlan:
+    """Return a plan that runs only the updaters of an approved one; like packages, they are bound by name."""
+    return _only(plan, approved, "not_approved")
+
+
+def forecast(
+    plan: UpdaterPlan, status: Upkeep, excluded: Sequence[str], accepted: Sequence[str], *, has_snapshot: bool
+) -> Iterator[PlannedApplication]:
+    """Yield the applications that may have a newer version, each with the reason if it is left."""
+    plan = replace(plan, held=list(excluded), accepted=list(accepted))
+    for item in application_status.of(status):
+        known = item.status
+        if known.may_have_update:
+            why = plan.why_left(known.name, has_snapshot=has_snapshot)
+            newest = known.newest if known.state == "pending" else ""
+            yield PlannedApplication(name=known.name, version=known.version, newest=newest, why=why)
+
+
+def _only(plan: UpdaterPlan, names: Collection[str], why: str) -> UpdaterPlan:
+    """Return a plan that runs no updater but those of ``names``, as far as it has run them before."""
+    if plan.others:
+        return _leaving(plan, [name for name in plan.allowed if name not in names], why)
+    return replace(plan, others=why, allowed=sorted(names))
+
+
+def _leaving(plan: UpdaterPlan, names: Collection[str], why: str) -> UpdaterPlan:
+    decided = {item.name for item in plan.left}
+    more = [LeftApplication(name=name, why=why) for name in sorted(set(names) - decided)]
+    return replace(plan, left=[*plan.left, *more])

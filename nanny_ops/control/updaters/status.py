@@ -1,0 +1,113 @@
+"""The applications of a guest as they are stored, and whether each has a newer version."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.updaters.code_host import Answer
+from nanny_ops.control.updaters.community_script import plain_version
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.text.clock import EPOCH, stamp
+from nanny_ops.protocol.updater import COMMUNITY, FOLDER, Updater
+from nanny_ops.protocol.views.updater import ApplicationStatus
+
+#: The time after which a code host is asked again.
+INTERVAL = timedelta(hours=6)
+#: The age up to which an answer lets a patch do without the updater.
+FRESH = 2 * INTERVAL
+
+
+@dataclass(frozen=True, kw_only=True)
+class Application:
+    """What the guest and the code host have said of an application."""
+
+    updater: Updater
+    #: None while the code host was not asked.
+    answer: Answer | None = None
+    answered_at: datetime = EPOCH
+    due_at: datetime = EPOCH
+    #: What follows from both; lists read only this.
+    status: ApplicationStatus
+
+    def is_known_current(self, now: datetime) -> bool:
+        """Return whether its updater would find nothing to do; an owner's program is asked by the job itself."""
+        return self.status.state == "up_to_date" and self.answer is not None and now - self.answered_at <= FRESH
+
+    def answered(self, answer: Answer | None, now: datetime) -> "Application":
+        """Return it with a new answer of the code host."""
+        return replace(self, answer=answer, answered_at=now, status=_status(self.updater, answer, self.status, now))
+
+
+def of(status: Upkeep | None) -> list[Application]:
+    """Return the applications in a patch status."""
+    return msgspec.convert((status and status.applications) or [], list[Application])
+
+
+def to_stored(applications: Sequence[Application]) -> list[dict[str, Any]] | None:
+    """Return applications as a patch status keeps them."""
+    stored: list[dict[str, Any]] = msgspec.json.decode(msgspec.json.encode(applications))
+    return stored or None
+
+
+def remember(status: Upkeep, report: PatchReport, now: datetime) -> Upkeep:
+    """Return a patch status with the applications of a report; one that has not looked changes nothing."""
+    if report.updaters is None:
+        return status
+    earlier = {(item.updater.name, item.updater.kind): item for item in of(status)}
+    moved = {result.name for result in report.updater_results if not result.why and not report.rolled_back}
+    found = []
+    for updater in report.updaters:
+        old = earlier.get((updater.name, updater.kind))
+        # An updater may have installed a release that is newer than the last answer.
+        if old is None or (updater.name in moved and _status(updater, old.answer, None, now).state == "pending"):
+            found.append(Application(updater=updater, status=_status(updater, None, None, now)))
+        else:
+            found.append(replace(old, updater=updater, status=_status(updater, old.answer, old.status, now)))
+    return replace(status, applications=to_stored(found))
+
+
+def _status(
+    updater: Updater, answer: Answer | None, before: ApplicationStatus | None, now: datetime
+) -> ApplicationStatus:
+    found = ApplicationStatus(name=updater.name, kind=updater.kind, state="unknown", version=updater.version)
+    found = _of_community(found, updater, answer) if updater.kind == COMMUNITY else _of_own(found, updater)
+    if updater.problem:
+        found = replace(found, reason=updater.problem)
+    if found.state != "pending":
+        return found
+    if before is not None and before.newest == found.newest and before.first_seen_at:
+        return replace(found, first_seen_at=before.first_seen_at)
+    return replace(found, first_seen_at=stamp(now))
+
+
+def _of_own(found: ApplicationStatus, updater: Updater) -> ApplicationStatus:
+    if not (updater.version and updater.newest):
+        reason = f"{FOLDER}/{updater.name}.version can print the installed and the newest version."
+        return replace(found, reason=reason)
+    return replace(found, newest=updater.newest, state="up_to_date" if updater.newest == updater.version else "pending")
+
+
+def _of_community(found: ApplicationStatus, updater: Updater, answer: Answer | None) -> ApplicationStatus:
+    if answer is None:
+        return replace(found, state="unchecked")
+    if answer.only_packages:
+        return replace(found, state="with_packages")
+    if not answer.newest:
+        return replace(found, reason=answer.problem)
+    installed = {item.name: plain_version(item.version) for item in updater.version_files}
+    main, *parts = answer.newest
+    version = installed.get(main.name)
+    if not version:
+        return replace(found, newest=main.version, reason="The guest has no version file for it.")
+    found = replace(found, version=version, newest=main.version)
+    if version != main.version:
+        return replace(found, state="pending")
+    # A part without a file may be optional, and not installed.
+    for part in parts:
+        if installed.get(part.name, part.version) != part.version:
+            return replace(found, state="pending", newest=f"{part.name} {part.version}")
+    return replace(found, state="up_to_date")

@@ -1,0 +1,87 @@
+"""The commands of docs/updaters.md, the pages and the report, against the app with simulated agents."""
+
+import re
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.cli.operator.fleet import updates
+from nanny_ops.cli.operator.notifications import report
+from nanny_ops.cli.operator.patching import hold, order, patch_now
+from nanny_ops.cli.operator.schedules import schedule
+from nanny_ops.client import Client
+from tests.fakes import simulated_fleet
+from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.support.operator_client import sign_in_as
+from tests.support.tree import ROOT
+from tests.unit.control.applications.test_commands import check, roll_out, run, words
+from tests.unit.control.updaters.site import UPDATERS, Site
+
+
+@pytest.fixture
+def site(fleet: TestClient, order_command: object, now: datetime, monkeypatch: pytest.MonkeyPatch) -> Site:
+    """Return a second cluster whose guest shop has an old application; time passes while a command watches."""
+    control = fleet.app.state.control
+    sim = SimulatedFleet(control.database, now)
+    sim.by_vmid.update(dict.fromkeys(range(100, 110)))  # the numbers of the first cluster are taken
+    sim.add_cluster("home", ["n1"], {"shop": ""})
+    control.clock = lambda: sim.now
+    made = Site(sim, "shop")
+
+    def watch(*_: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+        for _step in range(20):
+            sim.run(20)
+            yield "", {}
+
+    monkeypatch.setattr(Client, "watch", watch)
+    monkeypatch.setattr(simulated_fleet, "_patch_result", made.result)
+    for module in (updates, report, hold, patch_now, schedule):
+        monkeypatch.setattr(module, "connect", order.connect)
+    return made
+
+
+def test_the_commands_of_the_manual_list_update_schedule_and_hold_an_application(site: Site, fleet: TestClient) -> None:
+    check(site)
+    lines = re.findall(r"^nanny-ops .*", (ROOT / "docs/updaters.md").read_text(), re.MULTILINE)
+    listed, patched, *_ = [words(line) for line in lines]
+    assert "notes 1.0 (1.1 is out)" in listed
+    assert "Updated: notes 1.0 to 1.1" in patched
+    (added,) = fleet.get("/api/schedules").json()["items"]
+    assert added["policy"]["run_updaters"]
+
+
+@pytest.mark.parametrize("options", ["--dry-run", "--yes"])
+def test_an_order_that_runs_no_updater_names_the_application(site: Site, options: str) -> None:
+    said = words(f"nanny-ops patch shop {options}")
+    assert "no package has an update" in said
+    assert "notes 1.0" in said
+
+
+def test_the_report_names_an_application_once(site: Site) -> None:
+    unasked = run(f"nanny-ops report {roll_out(site, {'mode': 'apply'})}")
+    assert "not checked for updates: notes 1.0 on shop" in unasked
+    site.ask()
+    assert "notes 1.0 (1.1 is out) on shop" in run(f"nanny-ops report {roll_out(site, {'mode': 'apply'})}")
+    updated = run(f"nanny-ops report {roll_out(site, UPDATERS)}")
+    assert updated.count("notes") == 1
+    assert "notes 1.0 to 1.1" in updated
+
+
+def test_the_report_says_why_an_application_was_not_updated(site: Site) -> None:
+    site.trouble = "rate_limit"
+    check(site)
+    said = words(f"nanny-ops report {roll_out(site, UPDATERS)}")
+    assert said.count("rate limit") == 1
+
+
+def test_the_pages_name_the_application(site: Site, fleet: TestClient) -> None:
+    check(site)
+    console = sign_in_as(fleet, "operator")
+    assert 'id="applications"' in console.get("/console/guests/guest-110").text
+    assert "Run the updater of notes" in console.get("/console/guests/guest-110/patch").text
+    key = roll_out(site, UPDATERS)
+    patch = site.sim.targets(key)["shop"].orders["patch"]
+    assert "notes 1.0 to 1.1: updated." in console.get(f"/console/orders/{patch}").text
