@@ -9,11 +9,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 EPISODE = "0198c0de-0000-7000-8000-000000000001"
-Reply = str | bytes | int | tuple[int, dict[str, Any]]
+Reply = str | bytes | int | tuple[int, dict[str, Any] | list[Any]]
 
 
 def step(*commands: Any, **fields: Any) -> str:
-    return json.dumps({"response_type": "diagnostic", "reasoning": "More data.", "commands": commands, **fields})
+    return json.dumps({"response_type": "diagnostic", "purpose": "More data.", "commands": commands, **fields})
 
 
 def resolution(root_cause: str = "The log grows.", **fields: Any) -> str:

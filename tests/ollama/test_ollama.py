@@ -16,6 +16,7 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.llm.answer import read_object
+from nanny_ops.control.llm.context_size import fewest_tokens
 from nanny_ops.control.llm.openai import OpenAiProvider
 from nanny_ops.control.llm.placeholder import Placeholders
 from nanny_ops.control.llm.prompt import build_prompt
@@ -66,8 +67,9 @@ async def test_a_whole_request_is_answered_in_the_schema_and_the_size() -> None:
     prompt = first_prompt()
     answer = await OpenAiProvider("wide", URL, answer_tokens=8).complete(prompt)
     assert (answer.completion_tokens, answer.truncated) == (8, True)
-    assert "".join(answer.text.split()).startswith('{"reasoning')
+    assert "".join(answer.text.split()).startswith('{"response')
     assert CONTEXTS["narrow"] < answer.prompt_tokens < 1.5 * prompt.tokens
+    assert fewest_tokens(prompt) < answer.prompt_tokens
 
 
 async def test_the_schema_is_enforced() -> None:
@@ -96,7 +98,7 @@ async def test_truncated_context_error_suggests_a_context_length(
     site.configure(OpenAiProvider("narrow", URL, answer_tokens=1), investigation_max_tokens=100_000)
     ended = await site.run(site.place(issue=" ".join(LOG[:20]), timeout_seconds=900))
     assert (ended.outcome, ended.diagnosis.causes[0].rule) == ("partial", "disk-full")
-    assert "only 2048 tokens" in ended.reason
+    assert "has read only" in ended.reason
     assert "OLLAMA_CONTEXT_LENGTH=32768" in ended.reason
 
 

@@ -92,6 +92,8 @@ class _Action(Struct):
 
 
 class _Step(Struct, tag_field="response_type", tag="diagnostic"):
+    purpose: Text = ""
+    #: The earlier name of ``purpose``, which scripted answers and a gateway's own schema may still have.
     reasoning: Text = ""
     commands: Annotated[list[Line | _Command], Meta(max_length=MAX_COMMANDS)] = field(default_factory=list)
     ebpf_programs: Annotated[list[Line | TraceRequest], Meta(max_length=MAX_TRACES)] = field(default_factory=list)
@@ -112,14 +114,15 @@ def answer_schema(*, last: bool) -> dict[str, Any]:
     """Return the schema of an answer, with ``last`` that of a resolution.
 
     Providers that enforce a schema want one object whose fields are all required, so both kinds of answer share it.
+    It asks what a step is for, and not for the model's reasoning, which providers may decline to show.
     """
     text = {"type": "string"}
     step = {
+        "purpose": text,
         "commands": _list_of(_record(command=text, on=_choice("target", "node"))),
         "ebpf_programs": _list_of(_record(name=text, type=text, target=text, duration={"type": "integer"})),
     }
     return _record(
-        reasoning=text,
         response_type=_choice("resolution", *([] if last else ["diagnostic"])),
         **({} if last else step),
         evidence=_list_of(text),
@@ -174,13 +177,20 @@ def _to_step(answer: _Step) -> DiagnosticStep:
     if len({name for name in ids if name.isascii() and name.isidentifier()}) < len(ids):
         ids = [f"cmd_{number}" for number in range(1, len(ids) + 1)]
     return DiagnosticStep(
-        reasoning=answer.reasoning,
+        reasoning=answer.purpose or answer.reasoning,
         commands=[
             DiagnosticCommand(id=name, command=item.command, description=item.description, on=item.on)
             for name, item in zip(ids, commands, strict=True)
         ],
         ebpf_programs=[TraceRequest(name=item) if isinstance(item, str) else item for item in answer.ebpf_programs],
     )
+
+
+def as_answered(step: DiagnosticStep) -> dict[str, Any]:
+    """Return a step with the names that the schema gives its fields, for the conversation with a model."""
+    fields: dict[str, Any] = msgspec.to_builtins(step)
+    purpose = fields.pop("reasoning")
+    return {"purpose": purpose, **fields}
 
 
 def _to_resolution(answer: _Resolution) -> Resolution:

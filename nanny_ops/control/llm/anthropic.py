@@ -24,10 +24,15 @@ class _Usage(Struct, frozen=True):
     output_tokens: TokenCount = 0
 
 
+class _StopDetails(Struct):
+    category: str | None = None
+
+
 class _Response(Struct):
     content: list[_Block]
     usage: _Usage = _Usage()
     stop_reason: str | None = None
+    stop_details: _StopDetails | None = None
 
 
 @dataclass
@@ -52,6 +57,7 @@ class AnthropicProvider:
             answer = await self.complete(replace(prompt, schema=None))
             self._takes_schema = False
             return answer
+        details = response.stop_details or _StopDetails()
         return Completion(
             "".join(block.text for block in response.content if block.type == "text"),
             self.model,
@@ -59,6 +65,7 @@ class AnthropicProvider:
             response.usage.output_tokens,
             truncated=response.stop_reason not in {None, "end_turn", "stop_sequence"},
             declined=response.stop_reason == "refusal",
+            category=details.category or "",
         )
 
     async def _send(self, prompt: Prompt) -> _Response:

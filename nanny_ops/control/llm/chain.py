@@ -46,17 +46,26 @@ class ModelChain:
         self._timeout, self._clock, self._sleep = timeout, clock, sleep
 
     async def complete(self, prompt: Prompt) -> Completion:
-        """Return the first answer, with estimated tokens if it reports none. Raises the first model's ModelFailed."""
-        errors = []
+        """Return the first answer, or else the first refusal. Raises the first model's ModelFailed.
+
+        The tokens are those of all models that were asked, and are estimated where a provider reports none.
+        """
+        errors: list[ModelFailed] = []
+        refusals: list[Completion] = []
         for circuit in self._circuits:
             try:
                 answer = await self._call(circuit, prompt)
             except ModelFailed as error:
                 log.warning("model failed", model=circuit.provider.model, reason=error.message)
                 errors.append(error)
-            else:
-                written = answer.completion_tokens or estimate_tokens(answer.text)
-                return replace(answer, prompt_tokens=answer.prompt_tokens or prompt.tokens, completion_tokens=written)
+                continue
+            if not answer.declined:
+                return _with_tokens(answer, [*refusals, answer], prompt)
+            # It is about this request alone, so it is neither repeated nor a reason to pause the model.
+            log.warning("model declined", model=circuit.provider.model, reason=answer.defect)
+            refusals.append(answer)
+        if refusals:
+            return _with_tokens(refusals[0], refusals, prompt)
         raise errors[0]
 
     async def _call(self, circuit: _Circuit, prompt: Prompt) -> Completion:
@@ -95,6 +104,12 @@ class ModelChain:
                 return await provider.complete(prompt)
         except TimeoutError:
             raise ModelTimeout(f"The model {provider.model} did not answer within {self._timeout:g} s.") from None
+
+
+def _with_tokens(answer: Completion, paid: Sequence[Completion], prompt: Prompt) -> Completion:
+    read = sum(item.prompt_tokens or prompt.tokens for item in paid)
+    written = sum(item.completion_tokens or estimate_tokens(item.text) for item in paid)
+    return replace(answer, prompt_tokens=read, completion_tokens=written)
 
 
 def make_provider(settings: ModelSettings) -> Provider:

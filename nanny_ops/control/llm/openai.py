@@ -1,4 +1,4 @@
-"""Chat completions as OpenAI, Ollama, vLLM and TensorZero gateways serve them."""
+"""Chat completions as OpenAI, Gemini, OpenRouter, Ollama, llama.cpp, vLLM and TensorZero gateways serve them."""
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
@@ -17,13 +17,14 @@ FUNCTION = f"{TENSORZERO}function_name::"
 SIZE_FIELDS = ("max_completion_tokens", "max_tokens")
 
 
-class _Message(Struct):
+class _Message(Struct, frozen=True):
     content: str | None = None
     refusal: str | None = None
 
 
 class _Choice(Struct):
-    message: _Message
+    #: Gemini sends none if its filter has stopped the request.
+    message: _Message = _Message()
     finish_reason: str | None = None
 
 
@@ -67,7 +68,10 @@ class OpenAiProvider:
                 refused |= {suspect}
         self._refused = refused
         choice, usage = response.choices[0], response.usage or _Usage()
-        if not self._is_vendor:  # OpenAI refuses what is too long
+        # Gemini adds the filter's category, as in "content_filter: RECITATION".
+        ending, _, category = (choice.finish_reason or "").partition(": ")
+        declined = bool(choice.message.refusal) or ending in {"content_filter", "refusal"}
+        if not (self._is_vendor or declined):  # OpenAI refuses what is too long
             check_whole(self.model, prompt, usage.prompt_tokens or 0)
         return Completion(
             choice.message.content or "",
@@ -75,8 +79,9 @@ class OpenAiProvider:
             usage.prompt_tokens or 0,
             usage.completion_tokens or 0,
             response.episode_id or "",
-            truncated=choice.finish_reason in {"length", "content_filter"},
-            declined=bool(choice.message.refusal) or choice.finish_reason == "content_filter",
+            truncated=ending in {"length", "content_filter", "refusal"},
+            declined=declined,
+            category=category,
         )
 
     @property

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import to_builtins
 
-from nanny_ops.control.llm.answer import MAX_COMMANDS, MAX_TRACES, answer_schema
+from nanny_ops.control.llm.answer import MAX_COMMANDS, MAX_TRACES, answer_schema, as_answered
 from nanny_ops.control.llm.context_size import RECOMMENDED
 from nanny_ops.control.llm.placeholder import Placeholders, map_texts
 from nanny_ops.control.llm.provider import CHARACTERS_PER_TOKEN, Prompt
@@ -58,7 +58,7 @@ request more only if that can change the answer. You decide: with evidence, your
 {GUIDE}Results of earlier steps are shortened further if the request would be too long.
 
 Answer with one JSON object and nothing else. To run at most {MAX_COMMANDS} commands and {MAX_TRACES} traces in a step:
-{{"response_type": "diagnostic", "reasoning": "why",
+{{"response_type": "diagnostic", "purpose": "what this step checks, in one sentence",
  "commands": [{{"command": "df -P /", "on": "target"}}], "ebpf_programs": [{{"name": "block_latency", "duration": 5}}]}}
 "on" is "target", or "node" for the node that hosts a guest. There is no shell, and only what is listed below runs.
 
@@ -119,7 +119,9 @@ def _fitted(
     budget: int,
 ) -> Prompt:
     sections = {name: _masked(value, placeholders) for name, value in evidence.items()}
-    turns = [(_masked(step.requested, placeholders), _masked(step.results, placeholders)) for step in steps]
+    turns = [
+        (_masked(as_answered(step.requested), placeholders), _masked(step.results, placeholders)) for step in steps
+    ]
     for first, *caps in _caps(len(steps)):
         blocks = [_block(name, value, TEXT_CAP if name == "question" else first) for name, value in sections.items()]
         messages = [ChatMessage(content="\n".join(blocks))]

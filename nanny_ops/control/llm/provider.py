@@ -1,5 +1,6 @@
 """The interface of model providers."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any, Protocol
@@ -43,12 +44,15 @@ class Completion:
     cached: bool = False
     #: Whether the model or a content filter has declined to answer.
     declined: bool = False
+    #: The provider's name for the kind of request that it declines, if it gives one.
+    category: str = ""
 
     @property
     def defect(self) -> str:
         """Return why an invalid answer would not get better by asking again, or an empty text."""
         if self.declined:
-            return f"The model {self.model} has declined to answer."
+            named = f" (category {self.category})" if re.fullmatch(r"\w{1,40}", self.category) else ""
+            return f"The model {self.model} has declined to answer{named}; name another in llm_fallbacks."
         if self.truncated:
             return f"The model {self.model} ran out of tokens, perhaps for its reasoning; raise llm_answer_tokens."
         return ""
@@ -71,5 +75,19 @@ def estimate_tokens(text: str) -> int:
 
 
 def with_fields(body: Mapping[str, Any], fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a request with the further fields of the settings; None removes one."""
-    return {name: value for name, value in {**body, **fields}.items() if value is not None}
+    """Return a request with the further fields of the settings; None removes one.
+
+    A table is merged with the request's own table of that name. What lies deeper is replaced, so schemas are not mixed.
+    """
+    merged = dict(body)
+    for name, value in fields.items():
+        own = body.get(name)
+        if isinstance(own, Mapping) and isinstance(value, Mapping):
+            merged[name] = _without_none({**own, **value})
+        else:
+            merged[name] = value
+    return _without_none(merged)
+
+
+def _without_none(fields: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}

@@ -18,11 +18,15 @@ RESPONSE_CAP, MESSAGE_CAP = 1024 * 1024, 300
 #: Seconds to connect, and to wait after status 429 without a Retry-After.
 CONNECT_TIMEOUT, DEFAULT_WAIT = 5, 10
 #: What to do about an error that another attempt would not change, by words in its code or message. Providers do not
-#: agree on a status for these: an empty account is 400, 402 or 429.
+#: agree on a status for these: an empty account is 400, 402 or 429, and Gemini answers a wrong key with 400.
 ADVICE = {
+    r"API_KEY_INVALID|valid API key|API key expired": "Check the API key.",
+    r"location is not supported": "The provider does not serve this region; use another model.",
     r"insufficient_quota|\bcredits?\b|billing": "The account has no credit; add some, or use another model.",
     r"content_filter|moderation|flagged": "Its content filter has refused the request; use another model for this one.",
-    r"context[ _](length|size|window)|too long": "The model's context is too small; raise it, or use another model.",
+    r"context[ _](length|size|window)|too long|input token count": (
+        "The model's context is too small; raise it, or use another model."
+    ),
 }
 ADVICE_BY_STATUS = {
     401: "Check the API key.",
@@ -31,6 +35,8 @@ ADVICE_BY_STATUS = {
     404: "Check the base URL and the model's name.",
 }
 MALFORMED = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNPROCESSABLE_ENTITY}
+#: Gemini names the seconds to wait in the body of its answer, not in Retry-After.
+_RETRY_DELAY = re.compile(r'"retryDelay": ?"([0-9]+)')
 
 
 class FieldRefused(Exception):
@@ -59,7 +65,7 @@ async def post(model: str, url: str, headers: Mapping[str, str], body: dict[str,
                     raise ModelFailed(f"The response of the model {model} is larger than {RESPONSE_CAP} bytes.")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         raise ModelFailed(f"The model {model} cannot be reached ({type(error).__name__}).") from None
-    status, fields = response.status_code, _decode(content, dict[str, Any]) or {}
+    status, fields = response.status_code, _fields(content)
     if response.is_success and isinstance(failure := fields.get("error"), dict):  # gateways pass on failures so
         status = code if isinstance(code := failure.get("code"), int) and code >= 400 else HTTPStatus.BAD_GATEWAY
     if status >= HTTPStatus.MULTIPLE_CHOICES:
@@ -80,6 +86,13 @@ def _decode(content: bytearray, kind: type[T]) -> T | None:
         return None
 
 
+def _fields(content: bytearray) -> dict[str, Any]:
+    """Return the object of a response; Gemini puts that of an error into a list."""
+    if listed := _decode(content, list[dict[str, Any]]):
+        return listed[0]
+    return _decode(content, dict[str, Any]) or {}
+
+
 def _message(fields: Mapping[str, Any], headers: Iterable[str]) -> str:
     """Return the provider's own words for an error, without the key that it was sent."""
     found = fields.get("error") or fields.get("message") or fields.get("detail") or ""
@@ -97,6 +110,8 @@ def _error(told: str, status: int, text: str, wait: str) -> ModelFailed | FieldR
         return ModelFailed(told)
     # Messages about a rate limit also advertise credit and billing.
     if status == HTTPStatus.TOO_MANY_REQUESTS and "insufficient_quota" not in text:
+        if not wait and (delay := _RETRY_DELAY.search(text)):
+            wait = delay[1]
         seconds = int(wait[:6]) if wait.isdecimal() else DEFAULT_WAIT
         return ModelRateLimited(f"{told} It limits the rate of requests.", retry_after=seconds)
     named = (advice for words, advice in ADVICE.items() if re.search(words, text, re.IGNORECASE))

@@ -6,6 +6,10 @@ import jsonschema
 import pytest
 
 from nanny_ops.control.llm.answer import answer_schema, parse_answer, warnings_for
+from nanny_ops.control.llm.placeholder import Placeholders
+from nanny_ops.control.llm.prompt import build_prompt
+from nanny_ops.protocol.diagnosis import StepResults
+from nanny_ops.protocol.investigation import InvestigationStep
 from tests.fakes.model import resolution, step
 
 
@@ -74,7 +78,6 @@ def test_both_kinds_of_answer_fit_the_schema() -> None:
     trace = {"name": "block_latency", "type": "", "target": "", "duration": 5}
     fields = json.loads(
         resolution(
-            reasoning="",
             evidence=[],
             reviews=[{"id": "C1", "stance": "confirms", "reason": ""}],
             found=True,
@@ -83,7 +86,24 @@ def test_both_kinds_of_answer_fit_the_schema() -> None:
     )
     jsonschema.validate(fields, answer_schema(last=True))
     assert parse_answer(json.dumps(fields)).reviews
+    fields["purpose"] = "Free space."
     fields |= {"response_type": "diagnostic", "commands": [{"command": "df", "on": "node"}], "ebpf_programs": [trace]}
     jsonschema.validate(fields, answer_schema(last=False))
     assert parse_answer(json.dumps(fields)).commands[0].on == "node"
     assert not jsonschema.Draft202012Validator(answer_schema(last=True)).is_valid(fields)
+
+
+@pytest.mark.parametrize("name", ["purpose", "reasoning"])
+def test_the_purpose_of_a_step_is_recorded_as_its_reasoning(name: str) -> None:
+    answer = {"response_type": "diagnostic", name: "Free space.", "commands": ["df"]}
+    assert parse_answer(json.dumps(answer)).reasoning == "Free space."
+
+
+def test_no_part_of_a_request_asks_for_reasoning() -> None:
+    requested = parse_answer(step("df"))
+    earlier = InvestigationStep(
+        number=1, provider="m", started_at="", requested=requested, permitted=requested, refused=StepResults()
+    )
+    prompt = build_prompt({"question": "Why?"}, [earlier], Placeholders([]), steps_left=1)
+    assert "reasoning" not in repr(prompt)
+    assert '"purpose":"More data."' in prompt.messages[1].content

@@ -24,3 +24,11 @@ async def test_a_model_that_refuses_a_schema_is_asked_without() -> None:
         for _ in range(2):
             await provider.complete(Prompt("Be brief.", [ChatMessage(content="Why?")], schema={"type": "object"}))
     assert ["output_config" in body for _, _, body in model.requests] == [True, False, False]
+
+
+async def test_a_table_of_the_settings_keeps_the_schema() -> None:
+    prompt = Prompt("Be brief.", [ChatMessage(content="Why?")], schema={"type": "object"})
+    with serve_model("Because.") as model:
+        await AnthropicProvider("m", model.url, request_fields={"output_config": {"effort": "low"}}).complete(prompt)
+    sent = model.requests[0][2]["output_config"]
+    assert sent == {"format": {"type": "json_schema", "schema": prompt.schema}, "effort": "low"}

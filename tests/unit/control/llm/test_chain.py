@@ -13,8 +13,15 @@ from nanny_ops.control.llm.openai import OpenAiProvider
 from nanny_ops.control.llm.provider import Completion, Prompt
 from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited, ModelTimeout, SettingsError
+from tests.fakes.model import serve_model
 
 PROMPT = Prompt("x" * 300, [])
+REFUSAL = {
+    "content": [],
+    "stop_reason": "refusal",
+    "stop_details": {"type": "refusal", "category": "cyber", "explanation": None},
+    "usage": {"input_tokens": 90, "output_tokens": 0},
+}
 
 
 @dataclass
@@ -38,6 +45,23 @@ async def test_only_transient_errors_are_retried_before_the_fallback() -> None:
         first = Model("first", error)
         answer = await ModelChain([first, Model("second")], 60, sleep=lambda _: asyncio.sleep(0)).complete(PROMPT)
         assert (first.calls, answer.model, answer.prompt_tokens) == (calls, "second", 101)
+
+
+async def test_a_refusal_goes_to_the_fallback_and_pauses_no_model() -> None:
+    with serve_model((200, REFUSAL)) as first:
+        chain = ModelChain([AnthropicProvider("first", first.url), Model("second")], 60)
+        answers = [await chain.complete(PROMPT) for _ in range(BREAKER_FAILURES + 1)]
+    assert {answer.model for answer in answers} == {"second"}
+    assert answers[0].prompt_tokens == 90 + PROMPT.tokens
+    assert len(first.requests) == len(answers)
+
+
+async def test_a_refusal_is_returned_with_its_category_if_no_fallback_answers() -> None:
+    with serve_model((200, REFUSAL)) as first:
+        chain = ModelChain([AnthropicProvider("first", first.url), Model("second", ModelMisconfigured())], 60)
+        answer = await chain.complete(PROMPT)
+    assert answer.declined
+    assert "cyber" in answer.defect
 
 
 async def test_unresponsive_model_times_out() -> None:

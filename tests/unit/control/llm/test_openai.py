@@ -58,10 +58,26 @@ async def test_settings_give_the_size_and_further_fields() -> None:
     assert {**model.requests[0][2], "messages": []} == {"model": "m", "messages": [], "max_tokens": 900, "seed": 1}
 
 
-async def test_a_round_number_of_tokens_is_no_cut_at_openai(monkeypatch: pytest.MonkeyPatch) -> None:
-    answer = b'{"choices": [{"message": {"content": "Because."}}], "usage": {"prompt_tokens": 4096}}'
+async def test_few_tokens_are_no_cut_at_openai(monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = b'{"choices": [{"message": {"content": "Because."}}], "usage": {"prompt_tokens": 2050}}'
+    prompt = Prompt("rule " * 5000, [])
     with serve_model(answer) as model:
-        with pytest.raises(ModelMisconfigured, match="only 4096 tokens"):
-            await OpenAiProvider("m", model.url).complete(PROMPT)
+        with pytest.raises(ModelMisconfigured, match="only 2050 tokens"):
+            await OpenAiProvider("m", model.url).complete(prompt)
         monkeypatch.setattr("nanny_ops.control.llm.openai.DEFAULT_URL", model.url)
-        assert (await OpenAiProvider("m", "").complete(PROMPT)).text == "Because."
+        assert (await OpenAiProvider("m", "").complete(prompt)).text == "Because."
+
+
+async def test_a_request_that_gemini_filters_is_declined() -> None:
+    with serve_model(b'{"choices": [{"finish_reason": "content_filter: PROHIBITED_CONTENT", "index": 0}]}') as model:
+        answer = await OpenAiProvider("m", model.url).complete(PROMPT)
+    assert answer.declined
+    assert answer.category == "PROHIBITED_CONTENT"
+
+
+async def test_a_key_that_gemini_refuses_is_sent_once_and_named() -> None:
+    error = {"code": 400, "message": "API key not valid. Please pass a valid API key.", "status": "INVALID_ARGUMENT"}
+    with serve_model((400, [{"error": error}])) as model, pytest.raises(ModelMisconfigured) as raised:
+        await OpenAiProvider("m", model.url, "hunter2").complete(PROMPT)
+    assert raised.value.message.endswith('Please pass a valid API key". Check the API key.')
+    assert len(model.requests) == 1
