@@ -14,7 +14,7 @@ from mcp.server.stdio import stdio_server
 from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
 
 from nanny_ops import __version__
-from nanny_ops.errors import Forbidden, NannyError
+from nanny_ops.errors import Forbidden, NannyError, NotFound
 from nanny_ops.protocol.assistant import ToolInfo, ToolResult
 from nanny_ops.protocol.run import AgentAnswer
 
@@ -108,6 +108,9 @@ class McpServer:
         try:
             result = await self._call(params.name, params.arguments or {})
         except NannyError as error:
+            # Each revision of the protocol wants an error for an unknown tool, and a result for a tool that has failed.
+            if isinstance(error, NotFound) and all(tool.name != params.name for tool in await self._toolbox.tools()):
+                raise MCPError(types.INVALID_PARAMS, error.message) from None
             return types.CallToolResult(content=[types.TextContent(text=error.message)], is_error=True)
         return types.CallToolResult(content=[types.TextContent(text=json.dumps(result))], structured_content=result)
 

@@ -191,6 +191,9 @@ async def test_mcp_only_reads_by_default(user: httpx.Client, mode: str) -> None:
         assert (await client.call_tool("backup_coverage")).structured_content["subjects"] == ["web2", "wiki"]
         assert (await client.call_tool("reboot_targets", {"targets": ["web1"]})).is_error
         assert (await client.call_tool("backup_coverage", {"days": "many"})).is_error
+        with pytest.raises(MCPError) as unknown:
+            await client.call_tool("absent")
+        assert unknown.value.code == -32602
         assert "db1" in (await client.read_resource("fleet://guests/103")).contents[0].text
         for resource in (await client.list_resources()).resources:
             assert "pve3" in (await client.read_resource(resource.uri)).contents[0].text
