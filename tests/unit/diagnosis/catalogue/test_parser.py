@@ -98,7 +98,7 @@ def test_the_environment_of_a_unit_is_removed_before_any_other_filter() -> None:
 
 
 def test_the_value_of_an_option_cannot_become_a_subcommand() -> None:
-    assert parse("docker container -v --format rm ls", NODE).to_shell().endswith(" docker container ls -v --format rm")
+    assert parse("docker container -a --format rm ls", NODE).to_shell().endswith(" docker container ls -a --format rm")
 
 
 def test_sudo_is_ignored_unless_its_user_would_change_the_result() -> None:
