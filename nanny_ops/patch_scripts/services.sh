@@ -17,6 +17,11 @@ protected='dbus* systemd-logind elogind user@* getty* *-getty* emergency rescue 
     docker* containerd podman* crio kubelet k3s* lxc* lxd* incus* libvirt* virt*d xendomains qemu-guest-agent qemu-ga
     iscsid open-iscsi multipathd zfs-fuse glusterd drbd* ceph* corosync* pacemaker sbd watchdog*
     pve-cluster pve-ha-* pve-guests pve-container* pve-lxc-syscalld qmeventd proxmox-backup* nanny-agent* nanny-ops*'
+# These stop the machine or open a root shell, and rc, rcS and rcK run all init scripts whatever their argument is.
+# With those above, they are all that a restart order refuses too (protocol/agents/restart.py).
+protected="$protected rc rcS rcK killprocs mount-ro debug-shell pve-manager nanny-job*
+    reboot soft-reboot poweroff halt kexec exit suspend* hibernate* hybrid-sleep systemd-*reboot systemd-poweroff
+    systemd-halt systemd-kexec systemd-exit systemd-suspend* systemd-hibernate* systemd-hybrid-sleep"
 # A restart of these would cut off a backup, and nothing tells whether one is in progress.
 backups='bacula* bareos* urbackup* veeam* backuppc duplicati* amanda* burp* kopia* restic* borgmatic* rsync'
 # These start their new code on a reload, which keeps consoles and tasks; Proxmox's packages do the same.
@@ -213,9 +218,11 @@ in_start_order() {
 
 # Print name and kind of the services of --restart-also that run and are not stale anyway.
 named_services() {
+    # A dry run reports only on stale services, and asking for the state of another may run its init script.
+    ! $dry_run || return 0
     printf '%s\n' "$restart_also" | tr ',' '\n' | grep -x '[A-Za-z0-9_][A-Za-z0-9_.@\\-]*' | while read -r name; do
         # The restart of these would take along what is no service, such as all virtual machines of a node.
-        case $name in *.slice | *.scope | *.target | *.mount | *.automount | *.swap | *.device | *.socket) continue ;; esac
+        case $name in *.slice | *.scope | *.target | *.mount | *.automount | *.swap | *.device | *.socket | *.timer | *.path) continue ;; esac
         ! grep -q -x -F -e "$name" "$work/stale" || continue
         [ ! -d "$root/run/systemd/system" ] || [ "$(unit_property "$name" ActiveState)" = active ] || continue
         printf '%s\tunit\n' "$name"

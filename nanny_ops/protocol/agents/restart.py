@@ -14,7 +14,7 @@ _OTHER_UNIT = re.compile(r".*\.(?:target|socket|mount|automount|swap|timer|path|
 _PROTECTED = re.compile(
     r"(?:systemd-)?(?:(?:soft-)?reboot|poweroff|halt|kexec|exit|suspend.*|hibernate.*|hybrid-sleep)|rescue|emergency"
     r"|debug-shell|killprocs|mount-ro|pve-guests|pve-manager|pve-container.*|lxc|lxc@.*|lxcfs|watchdog-mux"
-    r"|nanny-(?:agent|job).*"
+    r"|nanny-(?:agent|job).*|rc[SK]?"
 )
 
 
