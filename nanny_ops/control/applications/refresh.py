@@ -56,17 +56,19 @@ class Refresher:
 
     async def _round(self) -> None:
         by_registry: dict[str, dict[str, Question]] = {}
-        for text in await self.database.write(self._claim):
+        texts = await self.database.write(self._claim)
+        earlier = await self.database.read(lambda tx: image_store.answers(tx, texts))
+        for text in texts:
             if parsed := question.parse(text):
                 by_registry.setdefault(parsed.name.registry, {})[text] = parsed
-        answers = await asyncio.gather(*map(self._ask, by_registry.values()))
+        answers = await asyncio.gather(*(self._ask(questions, earlier) for questions in by_registry.values()))
         await self.database.write_background(lambda tx: self._store(tx, [item for some in answers for item in some]))
 
-    async def _ask(self, questions: Mapping[str, Question]) -> list[_Answered]:
+    async def _ask(self, questions: Mapping[str, Question], earlier: Mapping[str, Answer]) -> list[_Answered]:
         """Ask one registry, for tags first: it may limit the other requests and not those."""
         asked = registry.Round(self.settings, self.network)
         ordered = sorted(questions.items(), key=lambda pair: pair[1].kind)
-        return [_Answered(text, one.kind, await asked.ask(one)) for text, one in ordered]
+        return [_Answered(text, one.kind, await asked.ask(one, earlier.get(text))) for text, one in ordered]
 
     def _claim(self, tx: Tx) -> list[str]:
         tx.lock("image tags")

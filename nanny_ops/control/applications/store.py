@@ -6,8 +6,10 @@ from datetime import datetime
 from itertools import starmap
 from typing import Any
 
+import msgspec
 from sqlalchemy import delete, select, update
 
+from nanny_ops.control.applications.tag_list import Reading
 from nanny_ops.control.db.columns import upsert
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.package import image_tags
@@ -41,6 +43,10 @@ class Answer:
     #: For newer versions: the newest tag with the same major version, and that with a higher one.
     newer_tag: str = ""
     newer_major_tag: str = ""
+    #: With them: how far the list of tags is read, and the day on which each image that was compared was built, by its
+    #: digest. The day is empty if the image names none.
+    reading: Reading = field(default_factory=Reading)
+    built: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -57,10 +63,16 @@ def tags(tx: Tx, team_id: str, images: Collection[str]) -> dict[str, Tag]:
     """Return what is known of some tags."""
     query = select(image_tags.c.image, image_tags.c.answer, image_tags.c.seen).where(image_tags.c.team_id == team_id)
     return {
-        image: Tag(answer and Answer(**answer), {digest: from_micros(at) for digest, at in seen})
+        image: Tag(answer and msgspec.convert(answer, Answer), {digest: from_micros(at) for digest, at in seen})
         for names in chunks(sorted(images))
         for image, answer, seen in tx.connection.execute(query.where(image_tags.c.image.in_(names)))
     }
+
+
+def answers(tx: Tx, images: Collection[str]) -> dict[str, Answer]:
+    """Return the last answer on each of a few questions, whichever team has it."""
+    query = select(image_tags.c.image, image_tags.c.answer).where(image_tags.c.image.in_(images))
+    return {image: msgspec.convert(answer, Answer) for image, answer in tx.connection.execute(query) if answer}
 
 
 def use(tx: Tx, team_id: str, images: Collection[str], now: datetime) -> None:

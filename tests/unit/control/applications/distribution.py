@@ -21,6 +21,9 @@ class Distribution:
         #: Further headers of each manifest, and the most tags of a page.
         self.headers: dict[str, str] = {}
         self.page_size = 1000
+        #: When the image of a version was built, and whether tags are listed in the order of their push, as on GitHub.
+        self.created: dict[str, str] = {}
+        self.oldest_first = False
 
     def put(self, kind: str, document: dict[str, Any]) -> str:
         body = json.dumps(document).encode()
@@ -31,7 +34,8 @@ class Distribution:
     def config(self, version: str) -> str:
         labels = {"version": version, "source": "https://github.com/shop/app"}
         named = {f"org.opencontainers.image.{key}": value for key, value in labels.items()}
-        return self.put("application/octet-stream", {"config": {"Labels": named}})
+        created = {"created": self.created[version]} if version in self.created else {}
+        return self.put("application/octet-stream", {"config": {"Labels": named}} | created)
 
     def manifest(self, version: str) -> str:
         return self.put(MANIFEST, {"schemaVersion": 2, "config": {"digest": self.config(version)}, "layers": []})
@@ -60,6 +64,11 @@ class Distribution:
 
     def _page(self, request: httpx.Request) -> httpx.Response:
         size = min(int(request.url.params["n"]), self.page_size)
-        rest = sorted(tag for tag in self.tags if tag > request.url.params.get("last", ""))
+        last = request.url.params.get("last", "")
+        if self.oldest_first:
+            rest = list(self.tags)
+            rest = rest[rest.index(last) + 1 :] if last else rest
+        else:
+            rest = sorted(tag for tag in self.tags if tag > last)
         link = {"link": f'<{request.url.path}?last={rest[size - 1]}&n={size}>; rel="next"'} if len(rest) > size else {}
         return httpx.Response(200, headers=link, json={"name": "app", "tags": rest[:size] or None})

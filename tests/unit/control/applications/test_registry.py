@@ -11,6 +11,7 @@ from nanny_ops.control.applications.connection import bearer_challenge
 from nanny_ops.control.applications.store import Answer
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support import outbound
+from tests.unit.control.applications.distribution import Distribution
 from tests.unit.control.applications.site import INDEX, ONE
 
 FOUND = httpx.Response(200, headers={"docker-content-digest": ONE, "content-type": INDEX})
@@ -165,3 +166,30 @@ def test_a_registry_that_is_silent_or_limits_the_rate_is_left_alone(
     answers = ask_for_three(registry_name, respond)
     assert {(answer.is_for_guests, answer.is_temporary) for answer in answers} == {(fault is not None, True)}
     assert [path for path in seen if path != "/v2/"] == ["/v2/team/a/manifests/latest"]
+
+
+@pytest.mark.usefixtures("one_public_address")
+async def test_a_list_that_takes_longer_than_a_round_is_read_on_in_the_next() -> None:
+    served = Distribution()
+    served.tags = dict.fromkeys(("1.0", "1.1", "1.2", "1.3"), served.push(amd64="1"))
+    served.page_size = 1
+    pages: list[str] = []
+
+    async def resolve(_host: str) -> list[str]:
+        return [PUBLIC]
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        if request.url.path.endswith("tags/list"):
+            pages.append(request.url.params.get("last", ""))
+        return served(request)
+
+    def new_round() -> registry.Round:
+        network = outbound.Network(resolve, httpx.MockTransport(respond))
+        return registry.Round(Settings(), network, clock=lambda: len(pages) * registry.LISTING_SECONDS / 2)
+
+    first = await new_round().ask(parsed("newer public.test/app:1.0"))
+    assert first.is_temporary
+    assert first.newer_tag == ""
+    second = await new_round().ask(parsed("newer public.test/app:1.0"), first)
+    assert second.newer_tag == "1.3"
+    assert pages == ["", "1.0", "1.1", "1.2"]

@@ -3,7 +3,6 @@
 import httpx
 import pytest
 
-from nanny_ops.control.applications import registry
 from tests.unit.control.applications.distribution import Distribution
 from tests.unit.control.applications.site import ONE, Site
 from tests.unit.control.applications.test_updates import plan_of
@@ -142,7 +141,7 @@ def test_tags_that_cannot_be_read_whole_are_unknown_and_no_warning(
     row = site.images()["db"]
     assert (row.state, row.newer_tags(), site.upkeep()["db"].state) == ("pinned", "unknown", "up_to_date")
     assert row.remark().startswith("Newer tags are unknown: images.test ")
-    assert len(site.requests) <= 1 + registry.MAX_PAGES
+    assert len(site.requests) <= 3
     assert {request.headers["host"] for request in site.requests} == {"images.test"}
 
 
@@ -155,3 +154,47 @@ def test_a_service_with_a_label_is_listed_and_left_without_a_warning(site: Site,
     assert (site.images()["db"].state, site.images()["db"].why, site.upkeep()["db"].state) == ("pending", why, state)
     key = site.patch()
     assert (site.runs["db"], codes(site.sim, key, "db")) == (ONE, [])
+
+
+def test_an_old_image_under_a_high_number_is_not_named_and_its_date_is_read_once(
+    site: Site, served: Distribution
+) -> None:
+    built = {"5.1.2": "2025-07-06", "5.1.4": "2025-11-23", "6.0.0": "2025-10-01", "14.3.9": "2021-11-02"}
+    served.created = {version: f"{day}T06:58:41.123456789Z" for version, day in built.items()}
+    for version in built:
+        served.push(version, amd64=version)
+    site.runs["db"] = served.tags["5.1.2"]
+    site.service = {"image": "images.test/app:5.1.2"}
+    site.check()
+    assert site.images()["db"].newer_tags() == "5.1.4, 6.0.0 (new major version)"
+    site.requests.clear()
+    site.wait(25)
+    site.ask()
+    assert site.images()["db"].newer_tags() == "5.1.4, 6.0.0 (new major version)"
+    assert [request.url.path for request in site.requests if request.method == "GET"] == ["/v2/app/tags/list"]
+
+
+def test_later_versions_with_other_numbers_in_their_suffix_are_mentioned(site: Site, served: Distribution) -> None:
+    served.tags |= dict.fromkeys(("7.2.4-debian-12", "7.2.5-debian-13", "7.2.6"), site.runs["db"])
+    site.service = {"image": "images.test/app:7.2.4-debian-12"}
+    site.check()
+    assert site.images()["db"].newer_tag == ""
+    assert "7.2.5-debian-13" in site.images()["db"].newer_tags_problem
+
+
+def test_of_a_long_list_with_the_oldest_first_only_the_new_tags_are_read_again(
+    site: Site, served: Distribution
+) -> None:
+    tags = ["v2.0.0", *(f"commit-{number}" for number in range(120, 0, -1)), "v2.1.0", "pr-7"]
+    served.tags = dict.fromkeys(tags, site.runs["db"])
+    served.oldest_first = True
+    served.page_size = 4
+    site.service = {"image": "images.test/app:v2.0.0"}
+    site.check()
+    assert site.images()["db"].newer_tag == "v2.1.0"
+    served.tags["v3.0.0"] = served.tags.pop("pr-7")
+    site.requests.clear()
+    site.wait(25)
+    site.ask()
+    assert site.images()["db"].newer_tags() == "v2.1.0, v3.0.0 (new major version)"
+    assert sum(request.url.path.endswith("tags/list") for request in site.requests) == 1
