@@ -17,7 +17,7 @@ from nanny_ops.errors import MachineError, SettingsError, ValidationFailed, Verb
 from nanny_ops.helper import file_ownership, probe_bounds
 from nanny_ops.helper.keyring import Keyring, Verify
 from nanny_ops.machine.interface.frame import PROTOCOL, SCRIPT_CAP
-from nanny_ops.machine.interface.plan import HookScript, Plan
+from nanny_ops.machine.interface.plan import HookScript, Plan, for_dry_run
 from nanny_ops.machine.interface.update_verbs import ConfirmUpdate, EndUpdate, StageUpdate, SwitchUpdate
 from nanny_ops.machine.interface.verbs import (
     DrainJob,
@@ -122,10 +122,10 @@ def _check_script(job: ScriptJob) -> None:
     _check_arguments(job.argv)
     if job.dry_run and job.argv[:1] != ["--dry-run"]:
         raise _refusal("The first argument of a dry run must be --dry-run.")
-    if job.plan is not None:
-        _check_plan(job.plan, job.dry_run)
     if _is_release_upgrade(job) and (job.dry_run or job.script != release_script()):
         raise _refusal("A release upgrade has no dry run, and runs only the script that is installed with the agent.")
+    if job.plan is not None:
+        _check_plan(job.plan, job.dry_run)
     upgrade = job.plan.release_upgrade if job.plan else None
     if upgrade and not 0 <= upgrade.wait_for_repair_seconds <= repair_wait.MAX_SECONDS:
         raise _refusal("The wait for a repair is out of bounds.")
@@ -136,10 +136,10 @@ def _is_release_upgrade(job: ScriptJob) -> bool:
 
 
 def _check_plan(plan: Plan, dry_run: bool) -> None:
-    """Refuse hooks and probes out of bounds; a dry run changes nothing, so it has none."""
-    if len(plan.hooks) > MAX_HOOKS or len(plan.probes) > MAX_PROBES or (dry_run and plan.hooks):
-        raise _refusal("Too many hooks or probes, or a dry run has hooks.")
-    _check_rehearsal(plan, dry_run)
+    """Refuse steps that do not fit the job's mode, and hooks and probes out of bounds."""
+    _check_mode(plan, dry_run)
+    if len(plan.hooks) > MAX_HOOKS or len(plan.probes) > MAX_PROBES:
+        raise _refusal("Too many hooks or probes.")
     if not 0 <= plan.bake_seconds <= MAX_TIMEOUT or plan.backup_max_age_hours < 0:
         raise _refusal("The plan's times are out of bounds.")
     if not re.fullmatch(r"[A-Za-z0-9._-]{0,128}", plan.backup_storage):
@@ -156,9 +156,11 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
         raise _refusal(problem)
 
 
-def _check_rehearsal(plan: Plan, dry_run: bool) -> None:
-    if dry_run and plan.rehearse:
-        raise _refusal("A dry run is not rehearsed.")
+def _check_mode(plan: Plan, dry_run: bool) -> None:
+    if dry_run and plan != for_dry_run(plan):
+        raise _refusal("A dry run is not rehearsed, has no protection, hooks or bake time, and only probes that read.")
+    if plan.verifies and not dry_run:
+        raise _refusal("Only a dry run checks an earlier patch.")
     if plan.clone_only and (not plan.rehearse or plan.release_upgrade or plan.hooks or plan.protect != "none"):
         raise _refusal("A try on a clone is the rehearsal of a patch, without hooks or protection.")
 
@@ -169,6 +171,17 @@ def _check_arguments(argv: list[str]) -> None:
         raise _refusal("The script's arguments are too long.")
     if any("\0" in argument for argument in argv):
         raise _refusal("The script's arguments contain a NUL character.")
+
+
+def _refuses_applications(policy: Policy, job: ScriptJob, target: str) -> str:
+    """Return why a job may not update the images or run the updaters that it asks for; empty if it may."""
+    if job.images and job.images.update and (refusal := policy.refuses_images()):
+        return refusal
+    if job.updaters is None or not job.updaters.run:
+        return ""
+    if job.dry_run or job.plan is None or job.plan.clone_only or _is_release_upgrade(job):
+        return "Updaters run only in a patch that changes its guest."
+    return policy.refuses_updaters(target)
 
 
 def _require_dry_run_support(job: ScriptJob) -> None:
@@ -301,7 +314,7 @@ class Authorizer:
             raise _refusal(forbidden)
         if refusal := policy.refuses_time(self.now(), dry_run=job.dry_run):
             raise _refusal(refusal)
-        if job.images and job.images.update and (refusal := policy.refuses_images()):
+        if refusal := _refuses_applications(policy, job, target):
             raise _refusal(refusal)
         if job.dry_run and (policy.refuses(mode="apply", target=target, sha256=job.sha256) or self._is_closed(policy)):
             _require_dry_run_support(job)

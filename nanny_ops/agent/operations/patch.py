@@ -16,9 +16,10 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, convert_record
 from nanny_ops.agent.script import Script, Scripts, allowed
 from nanny_ops.errors import Rejected
-from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan
+from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan, for_dry_run
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
 from nanny_ops.machine.trust import carried_baseline
+from nanny_ops.machine.trust.policy import HOST
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import rehearsal, release_upgrade, repair_wait
 from nanny_ops.protocol.agents.policy import no_command_probes
@@ -28,9 +29,10 @@ from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP, PatchRecord, ResultMetadata, script_argv
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, SNAPSHOT_KEEP, Hook
-from nanny_ops.protocol.probe import STATELESS, Probe
+from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.updater import PREFIX, UpdaterPlan, is_application
 
 log = logging.getLogger(__name__)
 #: Seconds allowed for the steps around a script except hooks, and for a backup or snapshot and its rollback.
@@ -65,6 +67,10 @@ class Patch(JobOperation[PatchRecord]):
         if record.release_upgrade is not None:
             self._check_release_upgrade(order, record)
         if record.update_images and record.mode == "apply" and (refusal := self._policy.refuses_images()):
+            raise Refused(Outcome.REFUSED, refusal)
+        if _runs_updaters(record, self.target(order)) and (
+            refusal := self._policy.refuses_updaters(self.target(order))
+        ):
             raise Refused(Outcome.REFUSED, refusal)
         if record.rehearse and record.mode == "apply" and (refusal := self._policy.refuses_rehearsals()):
             raise Refused(Outcome.REFUSED, refusal)
@@ -106,6 +112,7 @@ class Patch(JobOperation[PatchRecord]):
             plan=plan,
             guest=guest_of(order),
             images=_images(record),
+            updaters=_updaters(record, target),
             tries_health_check=record.tries_health_check and record.mode == "dry-run",
         )
         return allowed(job, self._policy)
@@ -116,6 +123,7 @@ class Patch(JobOperation[PatchRecord]):
         record = _record_of(order)
         plan = _with_baseline(job.plan, order.before_patch)
         job = replace(job, argv=_argv(record), images=_images(record), plan=plan)
+        job = replace(job, updaters=_updaters(record, self.target(order)))
         return allowed(carried_baseline.bounded(job, self._policy, self._now()), self._policy)
 
     def extra_seconds(self, record: PatchRecord) -> int:
@@ -126,10 +134,11 @@ class Patch(JobOperation[PatchRecord]):
         download = record.timeout_seconds if record.release_upgrade else 0
         hooks = sum(hook.timeout_seconds for hook in record.hooks)
         images = 2 * record.timeout_seconds if record.update_images else 0  # to pull them, and to recreate containers
+        updaters = record.timeout_seconds if record.run_updaters else 0
         trial = rehearsal.seconds(record.timeout_seconds) if record.rehearse or record.clone_only else 0
         wait = record.release_upgrade.wait_for_repair_seconds if record.release_upgrade else 0
         repairs = repair_wait.longest(wait, record.timeout_seconds)
-        return record.bake_seconds + hooks + STEPS + protection + download + images + trial + repairs
+        return record.bake_seconds + hooks + STEPS + protection + download + images + updaters + trial + repairs
 
     async def deliver(self, order: Order, finding: Finding) -> None:
         """Upload the result, truncated if it is too large. Raises Rejected, Unreachable.
@@ -213,8 +222,8 @@ def _for_release_upgrade(record: PatchRecord) -> PatchRecord:
 
 def _release_argv(record: PatchRecord, to: str) -> list[str]:
     argv = [f"--release={to}", f"--lock-timeout={record.lock_timeout_seconds}"]
-    if record.exclude:
-        argv.append("--exclude=" + ",".join(record.exclude))
+    if packages := [name for name in record.exclude if not is_application(name)]:
+        argv.append("--exclude=" + ",".join(packages))
     if record.known_inventory:
         argv.append(f"--inventory={record.known_inventory}")
     return argv
@@ -236,6 +245,20 @@ def _images(record: PatchRecord) -> ImagePlan | None:
         return None
     held, update = [name for name in record.exclude if is_image(name)], record.update_images and record.mode == "apply"
     return replace(record.images, update=update, held=held, accepted=record.accept_outside_data)
+
+
+def _runs_updaters(record: PatchRecord, target: str) -> bool:
+    """Return whether an order starts updaters; a host among the targets of a schedule just gets its packages."""
+    is_patch = record.mode == "apply" and record.release_upgrade is None and not record.clone_only
+    return record.run_updaters and record.updaters is not None and is_patch and target != HOST
+
+
+def _updaters(record: PatchRecord, target: str) -> UpdaterPlan | None:
+    if record.updaters is None or target == HOST:
+        return None
+    held = [name for name in record.exclude if is_application(name)]
+    accepted = [name.removeprefix(PREFIX).lower() for name in record.accept_outside_data]
+    return replace(record.updaters, run=_runs_updaters(record, target), held=held, accepted=accepted)
 
 
 def _with_baseline(plan: Plan | None, before_patch: BeforePatch | None) -> Plan | None:
@@ -265,19 +288,19 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         message = "This machine requires signed scripts, and probe commands are unsigned; use a hook instead."
         raise Refused(Outcome.REFUSED, message)
     dry = record.mode == "dry-run"
-    in_dry_run = STATELESS | {"services"} if record.verifies else STATELESS
     keep, hours = record.snapshot_keep, record.snapshot_max_age_hours
-    probes = [probe for probe in record.probes if not dry or (record.dry_run_probes and probe.kind in in_dry_run)]
-    if record.update_images and not dry and all(probe.kind != "services" for probe in probes):
-        probes.append(Probe(kind="services"))  # nothing else tells whether a new container works
-    return Plan(
-        protect="none" if dry else record.protect,
+    probes = list(record.probes)
+    has_applications = record.update_images or _runs_updaters(record, target)
+    if has_applications and not dry and all(probe.kind != "services" for probe in probes):
+        probes.append(Probe(kind="services"))  # nothing else tells whether a new version of an application works
+    plan = Plan(
+        protect=record.protect,
         backup_max_age_hours=record.backup_max_age_hours,
         backup_storage=record.backup_storage,
         keep_backups=record.keep_backups,
         rollback=record.rollback,
         start_stopped=record.start_stopped,
-        bake_seconds=0 if dry else record.bake_seconds,
+        bake_seconds=record.bake_seconds,
         hooks=[] if dry else [await _hook(hook, record, scripts, target) for hook in record.hooks],
         probes=probes,
         dry_run_probes=record.dry_run_probes,
@@ -286,9 +309,10 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         keep_snapshots=SNAPSHOT_KEEP if keep is None else keep,
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
         release_upgrade=record.release_upgrade,
-        rehearse=record.rehearse and not dry,
+        rehearse=record.rehearse,
         clone_only=record.clone_only,
     )
+    return for_dry_run(plan) if dry else plan
 
 
 async def _hook(hook: Hook, record: PatchRecord, scripts: Scripts, target: str) -> HookScript:

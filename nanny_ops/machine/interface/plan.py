@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
-from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.probe import STATELESS, Probe
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 
 Protect = Literal["none", "prefer-snapshot", "require-snapshot", "require-backup"]
@@ -87,3 +87,28 @@ class Plan:
     rehearse: bool = False
     #: End the job after that, whatever the clone shows.
     clone_only: bool = False
+
+
+def for_dry_run(plan: Plan) -> Plan:
+    """Return what a dry run may have of a plan. The daemon sends that, and the helper refuses any other.
+
+    A field that is not named here gets its default. Daemons of earlier releases send the settings of backups,
+    rollbacks, reboots and retention with a dry run too, so those stay; none acts without protection or a change.
+    """
+    kinds = STATELESS | {"services"} if plan.verifies else STATELESS
+    return Plan(
+        start_stopped=plan.start_stopped,
+        probes=[probe for probe in plan.probes if plan.dry_run_probes and probe.kind in kinds],
+        dry_run_probes=plan.dry_run_probes,
+        verifies=plan.verifies,
+        carried=plan.carried,
+        after_rollback=plan.after_rollback,
+        stall_seconds=plan.stall_seconds,
+        backup_max_age_hours=plan.backup_max_age_hours,
+        backup_storage=plan.backup_storage,
+        keep_backups=plan.keep_backups,
+        rollback=plan.rollback,
+        reboot=plan.reboot,
+        keep_snapshots=plan.keep_snapshots,
+        keep_snapshot_hours=plan.keep_snapshot_hours,
+    )

@@ -246,8 +246,43 @@ def test_plan_cannot_bypass_signature_checks(tmp_path: Path, plan: Plan, outcome
     assert refused(make(tmp_path), replace(APPLY, plan=plan))[0] == outcome
 
 
-def test_a_dry_run_has_no_hooks(tmp_path: Path) -> None:
-    assert refused(make(tmp_path), replace(JOB, plan=Plan(hooks=[hook()])))[0] == "refused"
+@pytest.mark.parametrize(
+    "plan",
+    [
+        Plan(hooks=[hook()]),
+        Plan(protect="prefer-snapshot", keep_snapshots=0, keep_snapshot_hours=0),
+        Plan(protect="require-backup"),
+        Plan(bake_seconds=60),
+        Plan(rehearse=True),
+        Plan(probes=[Probe(kind="load")]),
+        Plan(probes=[Probe(kind="services")], dry_run_probes=True),
+    ],
+)
+def test_a_dry_run_with_a_step_that_the_daemon_clears_is_refused(tmp_path: Path, plan: Plan) -> None:
+    assert refused(make(tmp_path), replace(JOB, plan=plan))[0] == "refused"
+
+
+def test_a_dry_run_may_have_the_settings_that_released_daemons_send(tmp_path: Path) -> None:
+    plan = Plan(
+        backup_max_age_hours=1,
+        backup_storage="pbs",
+        keep_backups=True,
+        rollback="never",
+        start_stopped=True,
+        probes=[Probe(kind="services")],
+        dry_run_probes=True,
+        verifies="op-0",
+        after_rollback=True,
+        reboot="always",
+        keep_snapshots=0,
+        keep_snapshot_hours=0,
+    )
+    job = replace(JOB, plan=plan)
+    assert make(tmp_path).authorize(job) == job
+
+
+def test_a_patch_cannot_be_judged_by_the_baseline_of_another(tmp_path: Path) -> None:
+    assert refused(make(tmp_path), replace(APPLY, plan=Plan(verifies="op-0")))[0] == "refused"
 
 
 def release_order(**values: Any) -> StageUpdate:
