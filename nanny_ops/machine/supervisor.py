@@ -12,7 +12,7 @@ import sys
 import time
 import traceback
 from collections.abc import Callable, Mapping, MutableMapping
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -41,12 +41,13 @@ from nanny_ops.machine.jobs.rollback_job import RollbackRun, await_starter
 from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
-from nanny_ops.machine.procedure import access, rebalancing
+from nanny_ops.machine.procedure import access, next_boot, node_limits, rebalancing
 from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import Records
+from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, repair_options
 from nanny_ops.machine.proxmox.quorum import PMXCFS
 from nanny_ops.machine.proxmox.root import Root, RootApi
@@ -137,7 +138,20 @@ class Supervisor:
                 return prune.execute(busy)
             if isinstance(job, RollbackJob):
                 return RollbackRun(self.directory, job, journal, self.connect, self.pace, root=self.root).execute(busy)
-            return RebootRun(self.directory, job, journal, self.environ, now=self.now).execute(stack.close)
+            check = partial(self._check_next_boot, job)
+            reboot = RebootRun(self.directory, job, journal, self.environ, now=self.now, check_next_boot=check)
+            return reboot.execute(stack.close)
+
+    def _check_next_boot(self, job: RebootJob) -> next_boot.NextBoot:
+        """Check a host or a VM. The VM is reached with the token of jobs, so that its permissions hold here too."""
+        if job.vmid is None:
+            return next_boot.of_target(self.choose(None, self.environ))
+        if job.guest == "lxc":
+            return next_boot.NextBoot()
+        with closing(qemu.connect_api(self.directory.parent, self.connect)) as api:
+            if isinstance(api, qemu.UnavailableApi):
+                return next_boot.unchecked("Jobs on this node have no access to the API of Proxmox VE.")
+            return next_boot.of_vm(VmExec(api, job.vmid, self.pace))
 
     def _check_readiness(self, job: ReadinessJob, stack: ExitStack) -> JobResult:
         from nanny_ops.machine.release import readiness as release_readiness  # other jobs need not pay for its import
@@ -196,7 +210,8 @@ class Supervisor:
             else:
                 run_result = workflow.resume() if started else self._begin(workflow, job)
                 result = _result(run_result, workflow.report(run_result))
-        return replace(result, baseline=carrying.for_result(context))
+        packages = updater_results.with_packages(context, result.packages)
+        return replace(result, packages=packages, baseline=carrying.for_result(context))
 
     def _run_rehearsed(self, workflow: Workflow, call: Call, *, started: bool) -> JobResult:
         from nanny_ops.machine.rehearsal.steps import RehearsalSteps  # other jobs need not pay for its import
@@ -298,7 +313,7 @@ class Supervisor:
             (self.directory / "started").touch(mode=0o600, exist_ok=False)
             sync(self.directory)
 
-        call = replace(call, arguments=[*call.arguments, *repair_options(context)])
+        call = replace(call, arguments=[*call.arguments, *repair_options(context), *node_limits.options(context)])
         return _evaluate(context.job, context.scripts.run(call, on_start=mark_begun))
 
     def _resume(self, context: JobContext, call: Call) -> RunResult | None:

@@ -19,10 +19,14 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/next_boot.sh"
+. "${0%/*}/boot_report.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/profile.sh"
 . "${0%/*}/versions.sh"
+. "${0%/*}/node.sh"
+. "${0%/*}/runtime.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 options "$@"
@@ -72,12 +76,18 @@ installed() {
 }
 installed >"$work/now"
 [ -s "$work/now" ] || fail 100 "$records/installed cannot be read."
+exclude_for_node
 
 none_answers() { # whether all repositories are unreachable
     known=$(cat "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list 2>/dev/null |
         sed 's/^[[:space:]]*#.*//' | grep -c -E '(https?|ftp|file):|(^|[[:space:]])/')
     [ "$known" -gt 0 ] && [ "$(grep -c . "$work/missed")" -ge "$known" ]
 }
+# Without a repository, or with only the medium of the installer, apk finds no updates and reports no error.
+if [ -f "$root/etc/apk/repositories" ] &&
+    ! cat "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list 2>/dev/null | grep -q -v -E '^[[:space:]]*(#|$|/media/)'; then
+    caution repository_missing Alpine '' "No repository of Alpine is enabled in /etc/apk/repositories, so it gets no updates. Run 'setup-apkrepos'."
+fi
 apk_ update
 code=$?
 # "WARNING: updating and opening ADDRESS: why"; with apk 2, OpenSSL's certificate error comes before it.

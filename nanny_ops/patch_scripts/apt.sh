@@ -5,7 +5,7 @@
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256] [--fixes=a,b]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
-#          [--download-only | --no-refresh] [--put-back]
+#          [--download-only | --no-refresh] [--put-back] [--node=a,b]
 #
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
 # printed as notes. A dry run refreshes the indexes in a private directory and does not change the system. Excluded
@@ -20,17 +20,25 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/next_boot.sh"
+. "${0%/*}/boot_report.sh"
+. "${0%/*}/downloads.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/profile.sh"
 . "${0%/*}/versions.sh"
+. "${0%/*}/node.sh"
+. "${0%/*}/runtime.sh"
 . "${0%/*}/apt_get.sh"
 . "${0%/*}/apt_cause.sh"
+. "${0%/*}/apt_source.sh"
 . "${0%/*}/apt_index.sh"
+. "${0%/*}/apt_supply.sh"
 . "${0%/*}/apt_cache.sh"
 . "${0%/*}/apt_state.sh"
 . "${0%/*}/apt_version.sh"
 . "${0%/*}/apt_plan.sh"
+. "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
 . "${0%/*}/apt_stop.sh"
 . "${0%/*}/apt_inventory.sh"
@@ -149,6 +157,9 @@ if $security_only && ! $has_security; then
     partly="${partly:+$partly; }no security repository is configured, so security updates cannot be identified"
 fi
 read_versions
+report_missing_repositories
+# A full upgrade might remove packages to get around a barred version.
+if bar_for_node; then simulated_all=false dist_upgrade=false; fi
 
 round=0
 while limited_plan; do
@@ -162,10 +173,16 @@ done
 
 report_left
 readable <"$work/plan"
+if [ -s "$work/plan" ]; then
+    report_node_risks "$work/plan"
+    report_major_versions "$work/plan"
+    report_overwritten "$work/plan"
+fi
 [ -s "$work/plan" ] || no_changes
 close_cache
 check_room "$work/plan"
 ! $dry_run || finish "$work/plan"
+begin_downloads "$archives"
 ! $download_only || download_plan
 if [ ! -s "$work/plan" ]; then
     report_changes # a repair may have made some
@@ -179,6 +196,7 @@ trap 'stopped=129' HUP
 trap 'stopped=130' INT
 trap 'stopped=143' TERM
 carry_out
+record_archives "$work/planned"
 automatic >"$work/auto-after"
 lost=$(comm -23 "$work/auto-before" "$work/auto-after" | grep -F -x -f "$work/named")
 # shellcheck disable=SC2086 # names hold no blanks

@@ -104,7 +104,6 @@ unrefreshed() {
     END {
         for (i = 1; i <= count; i++) if (i in dead) {
             advice = weighs[i] == 9 ? "; to accept that: apt-get update --allow-releaseinfo-change" : ""
-            if (why[i] ~ /^401/ && name[i] ~ /enterprise\.proxmox\.com/) advice = ": it requires a subscription; without one use pve-no-subscription"
             print name[i] (why[i] == "" ? "" : " (" why[i] advice ")") "\t" begins[i] "\t" (weighs[i] == 9 ? "refused" : "")
         }
         for (i = 1; i <= answers; i++) { # a refused repository did respond
@@ -157,12 +156,12 @@ read_indexes() {
     sed -n 's/^W: \(Skipping acquire of configured file\)/\1/p' "$work/update" | sort -u | notes warning text
     if [ "$code" -eq 0 ] && ! grep -q -E '^(Err:|[EW]: Failed to fetch)' "$work/update"; then
         [ -n "$(find "$lists" -maxdepth 1 ! -type d ! -name lock | head -n 1)" ] ||
-            partly="no package repository is configured, so available updates are unknown"
+            partly="no package repository is configured, so available updates are unknown; $(own_sources_advice)"
         return
     fi
     ! grep -q 'Problem executing scripts' "$work/update" || note warning text "a hook of apt-get update failed$(describe_cause "$work/update")"
     repositories >"$work/repositories"
-    unrefreshed >"$work/dead"
+    unrefreshed | with_advice >"$work/dead"
     if [ ! -s "$work/dead" ]; then # a hook has failed, but all indexes were fetched; or none was tried
         ! grep -q 'Could not open lock' "$work/update" || fail 100 "apt-get has no permission to refresh its indexes$(describe_cause "$work/update")."
         grep -q 'Problem executing scripts' "$work/update" ||

@@ -23,6 +23,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*'
 . "${0%/*}/profile.sh"
 . "${0%/*}/apt_get.sh"
 . "${0%/*}/apt_cause.sh"
+. "${0%/*}/apt_source.sh"
 . "${0%/*}/apt_index.sh"
 . "${0%/*}/apt_state.sh"
 . "${0%/*}/apt_plan.sh"

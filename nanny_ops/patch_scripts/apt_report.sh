@@ -97,6 +97,7 @@ report_left() {
     ' "$work/versions" "$work/only" "$work/plan" "$work/holds" "$work/phased" "$work/asking" "$work/exclude" "$work/possible" \
         "$work/upgradable" >"$work/left"
     report_limit "$work/plan" "$work/before"
+    report_left_for_node kept_back
     with_obstacles | notes left name old_version version why security: needs removes
     [ -s "$work/only" ] || return 0
     cut -f 1 "$work/left" | cat - "$work/names" >"$work/reported"
@@ -108,13 +109,6 @@ report_left() {
     done <"$work/only"
 }
 
-# The kernel of the next boot: the one that Proxmox VE has pinned, else the newest.
-next_kernel() {
-    for pin in "$root/etc/kernel/next-boot-pin" "$root/etc/kernel/proxmox-boot-pin"; do
-        [ ! -s "$pin" ] || { head -n 1 "$pin" && return; }
-    done
-    find "$root/boot" -maxdepth 1 -name 'vmlinuz-[0-9]*' 2>/dev/null | sed 's/.*vmlinuz-//' | grep -v -E '\.(old|bak|dpkg-[a-z]+)$' | sort -V | tail -n 1
-}
 # What needs a restart. If other processes' memory maps cannot be read, "no" would be a guess.
 report_restarts() {
     : >"$work/why"
@@ -151,6 +145,8 @@ report_state() { # true if services may be restarted
     report_services "$1"
     [ -z "$not_back" ] || partly="${partly:+$partly; }$not_back"
     report_restarts
+    report_next_boot "$work/plan"
+    $dry_run || report_old_kernels
     report_inventory apt "$native"
 }
 
@@ -168,6 +164,8 @@ finish() { # file with the list
     if report_stuck || [ -n "$quarantine" ]; then may_restart=false; fi
     # A run without a network is repeated, and has to leave all as it is until then.
     if report_outage "$1"; then may_restart=false; fi
+    # A clone has no network, and may need the downloads for another try.
+    if $may_restart && ! $dry_run && ! $no_refresh; then remove_downloads "$archives"; fi
     report_state "$may_restart"
     if [ -n "$quarantine" ]; then
         note ended how quarantined

@@ -61,6 +61,9 @@ function hint(low) {
     if (low ~ /temporarily unaccessible/) return " (HTTP 502, 503 or 504): try again later"
     if (low ~ /(code: |error: ?|response: |error |http )50[234]/) return ": try again later"
     if (low ~ /type can.t be determined|not found on medium/) return " (as with HTTP 404)"
+    if (low ~ /mirrorlist\.centos\.org/) return ": this release of CentOS has ended; its last packages are on vault.centos.org"
+    if (low !~ /ssl|tls|https|x509|curl/ && low ~ /(key|signature|certificate [0-9a-f]+).*(is|has) expired|key.*expired on/)
+        return ": its signing key has expired; " (manager == "pacman" ? "update archlinux-keyring" : "import the current key of its publisher")
     if (low ~ /(certificate|signature|key|metadata).*(expired|not yet (valid|activated)|not valid yet|future)/) return ": check the clock of this machine"
     return ""
 }
@@ -79,7 +82,7 @@ function bare(line) {
 # Print the cause that a package manager reported, in one line of at most three parts: lines that name a cause, else the
 # first error with the warning before it and the indented lines after it, else the first generic failure message. Input: files, or stdin.
 cause() {
-    cat "$@" 2>/dev/null | awk "$awk_plain$awk_cause"'
+    cat "$@" 2>/dev/null | awk -v manager="${manager:-}" "$awk_plain$awk_cause"'
         /^<\?xml/ { begun = 1 }
         { line = plain($0); low = tolower(line); sub(/^ +/, "", low) }
         line ~ /^ *$/ || low in seen { next }

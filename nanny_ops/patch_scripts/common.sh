@@ -60,6 +60,13 @@ notes() {
 notes_left() {
     notes left name old_version version why security:
 }
+# Print a warning that a plan or a report shows; the codes are those of Caution in protocol/patch_report.py.
+caution() { # code, what it is about in a few words, package or nothing, sentences
+    note warning code "$1" subject "$2" package "$3" text "$4"
+}
+cautions() { # code; the other three are on each line of stdin, separated by tabs
+    sed "s/^/$1$tab/" | notes warning code subject package text
+}
 # Print that the plan is empty, without hiding the updates in $work/left.
 no_changes() {
     awk -F '\t' '$3 != "" { all++; fixes += $5 == "true" }
@@ -145,7 +152,7 @@ names() { # option, value: one valid package name a line
 # The options. "exclude" and "only" hold one name per line; those of "exclude" may be patterns.
 dry_run=false exclude='' only='' only_given=false security_only=false
 dist_upgrade=false autoremove=false conffiles=keep lock_timeout=300 repair=false
-restart_services=false restart_except='' restart_also='' known_inventory=''
+restart_services=false restart_except='' restart_also='' known_inventory='' node_limits=''
 # These need a script that sets "can_limit" or "can_rate"; their lists are separated by commas.
 limited=false versions='' untested='' if_gone=skip if_untested=skip fixes=''
 
@@ -153,6 +160,7 @@ further_option() { # option, value; false if this script does not have it
     case $1:${can_limit:-false}:${can_rate:-false} in
         --inventory:*) known_inventory=${2:-none} ;;
         --restart-except:*) restart_except="$restart_except $(printf '%s' "$2" | tr ',' ' ')" ;;
+        --node:*) node_limits="$node_limits,$2" ;;
         --restart-also:*) restart_also="$restart_also,$2" ;;
         --versions:true:*) limited=true versions="$versions,$2" ;;
         --untested:true:*) untested="$untested,$2" ;;
@@ -208,6 +216,7 @@ $found" ;;
     began=$(date +%s)
     report_system
     report_docker
+    report_updaters
     report_profile before false
 }
 
@@ -231,7 +240,30 @@ wrong_system() {
     fail 3 "this system is '$(release ID | grep . || echo unknown)' $(release VERSION_ID); this script supports $family."
 }
 
+# Print the kind of a system that may look like an ordinary distribution, but that its package manager does not keep
+# current; else nothing. The agent also runs this function by itself before a snapshot, so it uses no other one.
+appliance() {
+    if [ -e "$root/usr/local/bin/pkg_mgmt_disabled" ] || [ -d "$root/usr/lib/python3/dist-packages/middlewared" ]; then
+        echo truenas
+    elif [ -e "$root/opt/vyatta/etc/version" ]; then
+        echo vyos
+    elif [ -d "$root/opt/umbreld" ]; then
+        echo umbrel
+    elif [ -e "$root/run/ostree-booted" ]; then
+        echo rpm-ostree
+    elif command -v transactional-update >/dev/null 2>&1 && [ "$(stat -f -c %T "$root/" 2>/dev/null)" = btrfs ] && ! [ -w "$root/usr" ]; then
+        echo transactional-update
+    elif [ -r "$root/etc/os-release" ]; then # the ostype of a container is only what somebody has chosen
+        sed -n -E "s/^ID=[\"']?(openwrt|nixos|gentoo)[\"']?\$/\\1/p" "$root/etc/os-release"
+    fi
+}
+
 serves() { # values of os-release's ID and ID_LIKE, of which one must match
+    own_updater=$(appliance)
+    if [ -n "$own_updater" ]; then
+        note appliance name "$own_updater"
+        fail 3 "this system is '$(release ID)' $(release VERSION_ID); this script leaves it alone, since it has its own updater ($own_updater)."
+    fi
     alike=" $(release ID) $(release ID_LIKE) "
     for word in "$@"; do
         case $alike in *" $word "*) return ;; esac
@@ -249,6 +281,13 @@ report_system() {
 report_docker() {
     if [ -e "$root/run/docker.pid" ] || [ -x "$root/snap/bin/docker" ]; then
         note docker
+    fi
+}
+
+# Likewise for the updaters of applications.
+report_updaters() {
+    if [ -e "$root/usr/bin/update" ] || [ -d "$root/etc/nanny-ops/update.d" ]; then
+        note updaters
     fi
 }
 

@@ -161,6 +161,9 @@ leave() {
 # Add $work/removals to the plan. Packages to remove are not upgraded first; excluded and held ones are not removed.
 plan_removals() {
     cat "$work/exclude" "$work/locked" >"$work/staying"
+    # dnf and zypper remove old kernels by rules of their own, and Arch has only one of each name.
+    in_container || printf '%s\n' kernel kernel-core 'kernel-modules*' 'kernel-default*' 'kernel-uek*' \
+        linux linux-lts linux-zen linux-hardened >>"$work/staying"
     matching "$work/staying" not <"$work/removals" >"$work/both" && mv "$work/both" "$work/removals"
     awk -F '\t' 'FILENAME == ARGV[1] { goes[$1] = 1; next } !($1 in goes)' "$work/removals" "$work/plan" |
         cat - "$work/removals" >"$work/both" && mv "$work/both" "$work/plan"
@@ -252,6 +255,9 @@ finish() { # exit code, what was not done; prints the final output
 }
 
 carry_out() { # arguments for perform
+    report_left_for_node excluded
+    report_node_risks "$work/plan"
+    report_major_versions "$work/plan"
     check_room "$work/plan"
     performed=0 stopped='' partly='' is_offline=false
     cp "$work/plan" "$work/done"
@@ -282,6 +288,7 @@ carry_out() { # arguments for perform
     [ -z "$not_back" ] || also "$not_back"
     after
     reboot_notes
+    report_next_boot "$work/plan"
     report_inventory "$manager" "$(uname -m)"
     print_list "$work/done"
     [ ! -s "$work/scripts" ] || also "$(awk -F '\t' -v ORS='; ' '{ print "the " $2 " of " $1 " failed" ($3 == "" ? "" : " (" $3 ")") }' "$work/scripts" | sed 's/; $//')"

@@ -18,10 +18,14 @@ lock_words='another copy is running|waiting for process with pid|failed to obtai
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/next_boot.sh"
+. "${0%/*}/boot_report.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/profile.sh"
 . "${0%/*}/versions.sh"
+. "${0%/*}/node.sh"
+. "${0%/*}/runtime.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/rpm.sh"
@@ -32,9 +36,6 @@ case $distribution:${version%%.*} in
         wrong_system ;;
 esac
 begin fedora rhel centos
-if [ -e "$root/run/ostree-booted" ]; then
-    fail 3 "the root file system is managed by rpm-ostree; this script supports $family with a writable root."
-fi
 lock_files="$root/var/lib/dnf/rpmdb_lock.pid $root/var/cache/dnf/metadata_lock.pid $root/run/dnf/rpmtransaction.lock"
 lock_files="$lock_files $root/var/lib/rpm/.rpm.lock $root/usr/lib/sysimage/rpm/.rpm.lock"
 
@@ -55,6 +56,7 @@ dnf_() { # dnf with the common options; the private folders of a dry run are in 
 # dnf5 does not say which repository it skips, so it must skip none by itself; those that fail are in $disabled.
 if $five; then skip=False unfiltered='--setopt=disable_excludes=*'; else skip=True unfiltered=--disableexcludes=all; fi
 disabled=''
+exclude_for_node
 exclude_by_option
 
 # dnf's cached indexes may be of any age, so they are always refreshed once.

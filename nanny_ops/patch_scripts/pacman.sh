@@ -19,9 +19,14 @@ lock_words='unable to lock database'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/next_boot.sh"
+. "${0%/*}/boot_report.sh"
+. "${0%/*}/downloads.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/profile.sh"
+. "${0%/*}/node.sh"
+. "${0%/*}/runtime.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 options "$@"
@@ -139,6 +144,7 @@ awk '$3 == "->" && /\[ignored\]/ { print $1 }' "$said" >"$work/locked"
 verb=-Su
 if $dist_upgrade; then verb=-Suu; fi
 ignored=$work/ignored
+exclude_for_node
 cat "$work/exclude" >"$ignored"
 
 print_plan() {
@@ -202,6 +208,8 @@ perform() {
     wait_for_lock
     mkdir -p "$database/sync"
     cp -Rp "$database/sync" "$work/sync-before"
+    cache=$root$(pacman-conf CacheDir 2>/dev/null | head -n 1 | grep . || echo /var/cache/pacman/pkg)
+    begin_downloads "$cache"
     merge=merged
     cp -p "$work"/db/sync/* "$database/sync/" || fail 100 "the databases cannot be written to $database/sync."
     : >"$work/all-said"
@@ -219,7 +227,8 @@ perform() {
     if [ "$result" -eq 0 ] && [ -s "$work/removals" ]; then one_step -R $(cut -f 1 "$work/removals"); fi
     mv "$work/all-said" "$said"
     mv "$work/all-errors" "$said.errors"
-    if [ "$result" -ne 0 ]; then databases_back; fi
+    awk -F '\t' '$3 != "" { print $1 "-" $3 "-" }' "$work/plan" | record_downloads
+    if [ "$result" -ne 0 ]; then databases_back; else remove_downloads "$cache"; fi
     return "$result"
 }
 databases_back() { # if nothing was upgraded: newer databases with older packages would be a partial upgrade

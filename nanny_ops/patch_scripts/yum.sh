@@ -18,9 +18,13 @@ lock_words='another app is currently holding the yum lock|existing lock .*anothe
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/next_boot.sh"
+. "${0%/*}/boot_report.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/profile.sh"
+. "${0%/*}/node.sh"
+. "${0%/*}/runtime.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/rpm.sh"
@@ -41,6 +45,7 @@ if $dry_run; then
     cp -Rp "$root/var/lib/yum/yumdb" "$work/state" 2>/dev/null # why a package was installed, for --autoremove
     private="--setopt=cachedir=$work/cache --setopt=logfile=$work/log/yum.log --setopt=persistdir=$work/state"
 fi
+exclude_for_node
 exclude_by_option
 yum_() { # yum with the common options; the private folders of a dry run are in $private
     # shellcheck disable=SC2086 # options without blanks

@@ -19,9 +19,13 @@ lock_words='system management is locked'
 . "${0%/*}/common.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
+. "${0%/*}/next_boot.sh"
+. "${0%/*}/boot_report.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/profile.sh"
+. "${0%/*}/node.sh"
+. "${0%/*}/runtime.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/rpm.sh"
@@ -35,9 +39,6 @@ case $distribution in
 esac
 if $rolling && $only_given; then
     fail 2 "--only: a rolling distribution can only be upgraded as a whole."
-fi
-if command -v transactional-update >/dev/null 2>&1 && [ "$(stat -f -c %T / 2>/dev/null)" = btrfs ] && ! [ -w /usr ]; then
-    fail 3 "the root file system is managed by transactional-update; this script supports $family with a writable root."
 fi
 
 # Print the system's configuration. With ZYPP_CONF, libzypp reads no other file, so the drop-in files that it knows since
@@ -73,6 +74,7 @@ lock_out() { # print locks for the names on stdin, in the format of the locks fi
     sed 's/.*/\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: &\n/' | sed 's/\.\('"$native"'\|i[3-6]86\|noarch\)$//'
 }
 if [ -r "$locks" ]; then cat "$locks"; fi >"$work/locks"
+exclude_for_node
 lock_out <"$work/exclude" >>"$work/locks"
 sed -n 's/^solvable_name: *//p' "$locks" >"$work/locked" 2>/dev/null
 

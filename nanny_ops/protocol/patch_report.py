@@ -44,7 +44,7 @@ class RemainingPackage:
     old_version: Name = ""
     version: Name = ""
     #: held, pinned, kept_back, phased, excluded, exception, conffile, not_selected, not_security, security_unknown,
-    #: not_fetched, failed, not_upgradable, untested, tested_gone, newer_than_tested or too_new.
+    #: not_fetched, failed, not_upgradable, untested, tested_gone, newer_than_tested, too_new or node.
     why: Word = ""
     #: The reason of an exception, or what keeps it back; added by the control plane.
     reason: Sentence = ""
@@ -53,6 +53,30 @@ class RemainingPackage:
     #: Of one that apt keeps back: the packages whose updates it needs but does not get, and those it would remove.
     needs: Annotated[list[Name], MaxLen(MAX_OBSTACLES)] = field(default_factory=list)
     removes: Annotated[list[Name], MaxLen(MAX_OBSTACLES)] = field(default_factory=list)
+
+
+#: The codes of a :class:`Caution` that the verdict has as reasons.
+REPOSITORY_MISSING, LEFT_FOR_NODE = "repository_missing", "left_for_node"
+#: The code for what the next boot would lack; after a dry run, what it would lack after the patch.
+NEXT_BOOT = "next_boot"
+#: The code for files that were changed on the target, and that an update replaces.
+OVERWRITTEN = "overwritten"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Caution:
+    """A warning of the script about the target's repositories or its plan; the report's ``notes`` have its text too."""
+
+    #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
+    #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
+    #: next_boot; or old_kernels.
+    code: Word
+    #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
+    subject: Name = ""
+    #: The package, if it is about a single one.
+    package: Name = ""
+    #: What was found, and what to do.
+    text: Sentence = ""
 
 
 #: The reasons for which a limit of versions leaves a package.
@@ -159,10 +183,12 @@ class Watch:
     lost: Annotated[list[ServiceChange], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Jobs that were still in progress at its end, and that the reboot after the patch would cut off.
     jobs: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
-    #: The services that were asked before and after, such as ``redis-server.service (Redis)``, and the admin's checks;
+    #: The services that were asked, such as ``redis-server.service (Redis)``, and the admin's checks;
     #: then the services that were only seen running. Both are empty from an agent before 0.4.0.
     asked: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
     only_running: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    #: Those of ``only_running`` that the target seems to be for, as opposed to the daemons of any system.
+    unasked_applications: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
     def facts(self) -> dict[str, str]:
         """Return what it has proven, for a list of fields."""
@@ -195,7 +221,8 @@ class Suspect:
     #: named (the error names its file or module), unit (it owns the failing unit or its program), logged (the stack
     #: trace names its file), configuration (it has changed a file that the service reads), script (its installation
     #: restarts the service), runtime (it belongs to the service's language), library (the service loads or needs it),
-    #: neighbour (it belongs to another service of the target), or installation (dpkg could not install it).
+    #: neighbour (it belongs to another service of the target), installation (dpkg could not install it), and for an
+    #: application updater (its updater has changed it) or updater_ran (that has ended with the same version).
     why: Word = ""
 
 
@@ -292,6 +319,8 @@ class PatchReport:
     kernel_running: Name = ""
     kernel_newest: Name = ""
     system: System | None = None
+    #: The kind of appliance that the target has turned out to be, such as ``truenas``; nothing is installed there.
+    appliance: Word = ""
     #: Null for an ordinary patch.
     release_upgrade: ReleaseReport | None = None
     steps: Annotated[list[Step], MaxLen(MAX_STEPS)] = field(default_factory=list)
@@ -315,6 +344,7 @@ class PatchReport:
     lock_left: Annotated[str, MaxLen(4096)] = ""
     #: nanny-ops snapshots that this job removed, its own and old ones, and backups that made room for its own.
     removed: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    cautions: Annotated[list[Caution], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Further notes, such as warnings of the script.
     notes: Annotated[list[Sentence], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
@@ -327,6 +357,14 @@ class PatchReport:
         """Return what the change has cost the target, also if a rollback has brought it back."""
         changes = [*(self.watch.lost if self.watch else ()), *(self.service_changes or ())]
         return [change for change in changes if change.lost]
+
+    def cautions_of(self, code: str) -> list[Caution]:
+        """Return the script's warnings with a code."""
+        return [caution for caution in self.cautions if caution.code == code]
+
+    def caution_text(self, code: str) -> str:
+        """Return the texts of those warnings as one; empty if there are none."""
+        return " ".join(caution.text for caution in self.cautions_of(code))
 
     def failed_packages(self) -> list[Suspect]:
         """Return the suspects that dpkg could not install."""
@@ -356,6 +394,7 @@ LISTED = {
     "stale": StaleService,
     "evidence": SavedEvidence,
     "suspects": Suspect,
+    "cautions": Caution,
     "images": ImageUpdate,
     "updater_results": UpdaterResult,
 }

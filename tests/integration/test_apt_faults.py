@@ -181,3 +181,24 @@ def test_dist_upgrade_removes_nothing_while_a_repository_is_unreachable(root: Ro
     assert root.version("app") == "1"
     root.run("mv /srv/away /srv/vendor")
     assert root.patch("--dist-upgrade")[:2] == (0, ["app", "tool"])
+
+
+def test_container_keeps_what_its_node_cannot_run_and_its_owner_is_warned(root: Root) -> None:
+    files = {"lib/systemd/system/app.service": "old\n", "usr/lib/app/touched": "x\n", "usr/lib/app/trimmed": "x\n"}
+    files["etc/app.conf"] = "old\n"
+    app = Deb("nodejs", "20.1-1", files=files, conffiles=("/etc/app.conf",))
+    install(root, app, Deb("containerd.io", "1.7.27-1"), Deb("proxmox-backup-server", "4.0"))
+    edited = "/lib/systemd/system/app.service /etc/app.conf"
+    # busybox compares whole seconds.
+    root.run(f"echo own | tee {edited}; cd /usr/lib/app; touch -d '1 minute' {edited} touched; rm trimmed")
+    runtimes = [Deb("containerd.io", version) for version in ("1.7.28-2", "2.1.5-1")]
+    publish(root, "vendor", [replace(app, version="22.1-1"), *runtimes])
+    code, names, notes = root.patch("--node=old-lxc")
+    assert (code, names) == (0, sorted([*ALL, "nodejs"])), root.said
+    assert notes.left == [left("containerd.io", "1.7.27-1", "2.1.5-1", "node")]
+    assert {caution.code: caution.subject for caution in notes.cautions} == {
+        "repository_missing": "Proxmox Backup Server",
+        "left_for_node": "containerd.io",
+        "major_version": "Node.js 22",
+        "overwritten": "/lib/systemd/system/app.service",
+    }

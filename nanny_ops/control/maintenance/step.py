@@ -20,13 +20,15 @@ from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel, package
-from nanny_ops.control.patching.spec import PatchSummary
+from nanny_ops.control.patching.spec import PatchSummary, RebootProof
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.drain import ClusterReading, Gate
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
+from nanny_ops.protocol.patch_report import NEXT_BOOT, REPOSITORY_MISSING, restored
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
@@ -160,6 +162,9 @@ def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrde
         run.go(node, "settle")
     elif run.progress.aborted_by and node.step not in RETURNING and child.outcome not in GOOD:
         run.go(node, "settle")
+    elif child.kind == "reboot" and child.result and child.result_as(RebootProof).end == StepEnd.NEXT_BOOT_UNSAFE:
+        node.boot_problem, run.progress.interrupted = child.reason, []
+        run.go(node, "settle")
     elif never_started or child.outcome == Outcome.BLOCKED:
         run.progress.waiting_since = run.progress.waiting_since or child.created_at
         run.go(node, GUARDS.get(node.step, node.step))
@@ -180,17 +185,23 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
     if child.kind == "patch":
         node.package_count = child.result_as(PatchSummary).package_count
         node.reboot_required = report.get("reboot_required")
+        node.boot_problem = _boot_problem(run, node, restored(report).caution_text(NEXT_BOOT))
     only_reboot = node.package_count == 0 and run.request.reboot == "if-required"
     match node.step:
+        case "scan" if node.boot_problem:
+            node.guests, node.kept_stopped, node.notes = [], [], []
+            run.finish_node(node, "failed", node.boot_problem)
         case "scan" if only_reboot and (futile := kernel.futile_reason(run.tx, child, report)):
             node.guests, node.kept_stopped, node.notes = [], [], []
             run.finish_node(node, "failed", futile)
         case "scan" if run.dry:
+            node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
             closed = _describe(node.gates)
             run.finish_node(node, "failed" if closed else "done", closed)
         case "scan" if node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
             node.guests, node.kept_stopped, node.notes = [], [], []
             left = package.describe_left(run.tx, child.agent_id, child.target)
+            left = f"{restored(report).caution_text(REPOSITORY_MISSING)} {left}".strip()
             run.finish_node(node, "done", f"Nothing can be installed. {left}" if left else "It is up to date.")
         case "scan":
             run.go(node, "check")
@@ -206,6 +217,15 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
         case _:
             node.reason = child.reason
             run.go(node, "verify")
+
+
+def _boot_problem(run: MaintenanceRun, node: MaintenanceNode, found: str) -> str:
+    """Return what a scan or a patch has found about the next boot, if a reboot could follow."""
+    has_updates_to_come = node.step == "scan" and bool(node.package_count)
+    may_be_required = has_updates_to_come or node.reboot_required is not False
+    if run.request.reboot == "always" or (run.request.reboot == "if-required" and may_be_required):
+        return found
+    return ""
 
 
 def _after_patch(run: MaintenanceRun, node: MaintenanceNode) -> None:
@@ -284,6 +304,8 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
             run.go(node, "settle")
         case "settle":
             run.go(node, "restore")
+        case _ if node.boot_problem:
+            run.finish_node(node, "skipped", f"It was patched, but not rebooted. {node.boot_problem}")
         case _ if node.patched and not maintenance_order.needs_reboot(run, node):
             _finish_patched(run, node)
         case _:

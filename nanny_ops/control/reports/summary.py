@@ -8,10 +8,11 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from nanny_ops.control.reports import arrears, patched
-from nanny_ops.control.reports.entry import Entry
+from nanny_ops.control.reports.entry import FIXES_LEFT, Entry
 from nanny_ops.control.reports.held_back import Spared
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import item_of, names_of, verdict_of
+from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.report import MAX_ITEMS, ReportItem, shorten_items
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -76,7 +77,7 @@ def checked(entries: Sequence[Entry]) -> list[ReportItem]:
 def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
     """Yield a line for the targets that had nothing to install, and one for each reason why others were not patched."""
     groups: dict[tuple[str, str], list[Entry]] = {}
-    plain = list(filter(_is_plain, entries))
+    plain = [entry for entry in entries if _is_plain(entry) and entry.left_out not in kept_by.REMARKS]
     reasons = Counter(result for result, _ in {(entry.target.result, entry.target.reason) for entry in plain})
     for entry in plain:
         target = entry.target
@@ -94,6 +95,12 @@ def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
         remarks = [f"{word} on {number:,}" if group[1:] else word for word, number in words.items()]
         remark = f" ({', '.join(remarks)})" if remarks else ""
         yield ReportItem(name=f"{label}: {_names(group)}{remark}", lines=[reason])
+
+
+def left_alone(entries: Sequence[Entry]) -> Iterator[ReportItem]:
+    """Yield one line for all guests that nanny-ops does not patch, with what keeps them current."""
+    if guests := [(entry.target.name, entry.left_out) for entry in entries if entry.left_out in kept_by.REMARKS]:
+        yield ReportItem(name=f"{kept_by.LABEL}: {kept_by.names(guests)}")
 
 
 def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
@@ -131,7 +138,7 @@ def _trouble(entry: Entry) -> ReportItem:
     lines = [line for part in parts for line in part.lines]
     if target.result in patched.CHANGED:
         lines += patched.remarks([target])
-    is_told = target.result == Result.ROLLED_BACK or entry.has_open_fixes or verdict.reason("security_updates_left")
+    is_told = target.result == Result.ROLLED_BACK or entry.has_open_fixes or verdict.reason(*FIXES_LEFT)
     if entry.pending and entry.pending.tone == "warn" and not is_told:
         lines.append(f"Pending: {entry.pending.lines[0]}")
     elif entry.pending and entry.pending.status == "unknown" and verdict.tone != "bad":

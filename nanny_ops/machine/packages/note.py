@@ -21,8 +21,10 @@ kind               further keys
 ``inventory``      digest, count, manager, architecture, kernel, kernel_build, in_container, processes_read
 ``profile``        stage: before or after; rows: some of the target's profile, see ``patch_scripts/profile.sh``
 ``kernel``         running, newest
-``warning``        text of a problem that did not stop the run; it is added to the report's notes
+``warning``        text of a problem that did not stop the run; it is added to the report's notes. With code,
+                   subject and package it is also a :class:`Caution`
 ``system``         id, version, name and, if os-release has it, support_end: the last day of support
+``appliance``      name of the kind of appliance that the target is; the script has changed nothing, and exits with 3
 ``docker``         no further keys: a Docker engine runs, so the agent lists its projects
 ``repairs``        no further keys: the prepared repairs of a release upgrade have run
 ``ended``          how: partial, blocked, quarantined, disk_full or untested; else any exit code but 0 is a failure;
@@ -45,6 +47,7 @@ from nanny_ops.protocol.patch_report import (
     MAX_OBSTACLES,
     MAX_PATHS,
     MAX_STEPS,
+    Caution,
     Interrupted,
     LockHolder,
     PatchReport,
@@ -64,7 +67,7 @@ Ended = Literal["", "partial", "blocked", "quarantined", "disk_full", "untested"
 Record = dict[str, Any]
 _FOR_THE_JOB = (
     "ended", "ended_by_restarts", "rows", "profiles", "has_docker", "has_run_repairs", "failed",
-    "leaves_half_installed", "has_no_network", "may_have_changed",
+    "leaves_half_installed", "has_no_network", "may_have_changed", "has_updaters",
 )  # fmt: skip
 #: Maximum number of failed packages, and of lines for each.
 MAX_FAILED, MAX_LINES = 5, 40
@@ -103,13 +106,16 @@ class Notes:
     kernel_running: str = ""
     kernel_newest: str = ""
     system: System | None = None
+    appliance: str = ""
     #: Warnings.
     notes: list[str] = field(default_factory=list)
+    cautions: list[Caution] = field(default_factory=list)
     #: Result that the script reports, if it is neither success nor failure.
     ended: Ended = ""
     #: Whether it is partial only because services were not running right after their restart.
     ended_by_restarts: bool = False
     has_docker: bool = False
+    has_updaters: bool = False
     #: Whether the prepared repairs of a release upgrade have run.
     has_run_repairs: bool = False
     failed: list[FailedPackage] = field(default_factory=list)
@@ -257,8 +263,26 @@ def _inventory(notes: Notes, record: Record) -> None:
     )
 
 
+def _warning(notes: Notes, record: Record) -> None:
+    text = _text(record, "text", PATH)
+    if not text or text in notes.notes or len(notes.notes) >= MAX_STEPS:
+        return
+    notes.notes.append(text)
+    if code := _text(record, "code", WORD):
+        subject = _text(record, "subject", NAME)
+        notes.cautions.append(Caution(code=code, subject=subject, package=_text(record, "package", NAME), text=text))
+
+
+def _appliance(notes: Notes, record: Record) -> None:
+    notes.appliance = _text(record, "name", WORD)
+
+
 def _docker(notes: Notes, _record: Record) -> None:
     notes.has_docker = True
+
+
+def _updaters(notes: Notes, _record: Record) -> None:
+    notes.has_updaters = True
 
 
 def _repairs(notes: Notes, _record: Record) -> None:
@@ -279,13 +303,13 @@ def _ended(notes: Notes, record: Record) -> None:
         notes.ended, notes.ended_by_restarts = how, record.get("by") == "restarts"
 
 
-def _appender(attribute: str, key: str, max_length: int, max_items: int = MAX_PATHS) -> Callable[[Notes, Record], None]:
+def _appender(attribute: str, key: str, max_length: int) -> Callable[[Notes, Record], None]:
     """Return a reader that adds a text to a list, without duplicates."""
 
     def add(notes: Notes, record: Record) -> None:
         values: list[str] = getattr(notes, attribute)
         text = _text(record, key, max_length)
-        if text and len(values) < max_items and text not in values:
+        if text and len(values) < MAX_PATHS and text not in values:
             values.append(text)
 
     return add
@@ -307,8 +331,10 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "profile": _profile,
     "kernel": _kernel,
     "system": _system,
-    "warning": _appender("notes", "text", PATH, MAX_STEPS),
+    "warning": _warning,
+    "appliance": _appliance,
     "docker": _docker,
+    "updaters": _updaters,
     "no_network": _no_network,
     "changed": _changed,
     "repairs": _repairs,

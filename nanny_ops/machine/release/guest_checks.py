@@ -6,14 +6,12 @@ from collections.abc import Iterator
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.procedure import preflight
+from nanny_ops.machine.procedure.node_limits import FIRST_TO_START, first_to_start
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import ha, node, snapshot, zfs
 from nanny_ops.machine.release.check import found
 from nanny_ops.protocol.readiness import Check, Level
-
-#: The first versions of pve-container that start a release, in Proxmox VE 8 and 9.
-FIRST_TO_START = {("debian", "13"): ((5, 3, 1), (6, 0, 10)), ("ubuntu", "26.04"): ((5, 3, 3), (6, 0, 12))}
 
 
 def checks(pve: PveGuest | None, release: tuple[str, str], *, has_systemd: bool) -> Iterator[Check]:
@@ -76,8 +74,7 @@ def _node(pve: PveGuest, name: str, release: tuple[str, str], *, matters: bool) 
     except ProxmoxError:
         version = ""
     numbers = tuple(int(number) for number in re.findall(r"\d+", version)[:3])
-    in_8, in_9 = FIRST_TO_START[release]
-    first = in_8 if numbers < (6,) else in_9
+    first = first_to_start(numbers, release)
     remedy = f"Update node {name}." if matters else f"Update node {name} before the guest moves there."
     level: Level = "blocker" if numbers else "unknown"
     if not numbers:

@@ -1,7 +1,7 @@
 """The list "Needs attention" of the overview: what is broken, then what may break, then what is unknown."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -49,26 +49,36 @@ class GuestCounts:
         self.updates = Counter(entry.updates for entry in guests)
         #: Guests with updates of which none is known to be a security update, although some may be.
         self.unrated = sum(entry.updates == "pending" and entry.upkeep.security is None for entry in guests)
+        #: The name of each guest that is left alone, with what keeps it current.
+        self.left_alone = [(one.guest.name, one.upkeep.kept_by) for one in guests if one.updates == "left_alone"]
+        self._guests = guests
         #: Guests with security updates, the most affected first.
         self.exposed = guest_search.find(guests, GuestQuery(updates="security", sort="updates"))
+        self.without_repository = [entry for entry in guests if entry.upkeep.kept.lacks_repository]
         self.reboots = len(guest_search.find(guests, GuestQuery(updates="reboot")))
+
+    def without(self, ids: Collection[str]) -> "GuestCounts":
+        """Return the counts without some guests."""
+        return GuestCounts([entry for entry in self._guests if entry.guest.id not in ids]) if ids else self
 
 
 def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
     """Return the list, the most urgent first."""
-    host_updates = Counter(map(guest_search.updates_of, fleet.hosts.values()))
+    unchecked_hosts = sum(host.state == "unknown" and not host.kept.lacks_repository for host in fleet.hosts.values())
+    not_excluded = guests.without(fleet.excluded)
     return [
         *_outages(fleet),
         *_agents_out_of_service(fleet),
         *_failed_work(fleet),
         *_urgent_cves(fleet.cves),
         *_security_updates(fleet, guests),
+        *_missing_repositories(fleet, not_excluded),
         *_doubtful_work(fleet),
         *_node_warnings(fleet),
         *_findings(fleet),
-        *_reboots(fleet, guests),
+        *_reboots(fleet, not_excluded),
         *_unknown_states(fleet, guests),
-        *_unknown_updates(guests, host_updates["unknown"]),
+        *_unknown_updates(not_excluded, unchecked_hosts),
         *_unknown_cves(fleet.cves),
     ]
 
@@ -178,6 +188,19 @@ def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         yield Item("bad", AGENTS, f"Security updates for {plural(hosts, 'host')}")
 
 
+def _missing_repositories(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
+    items = []
+    for agent in fleet.agents:
+        host = fleet.hosts.get(agent.agent_id)
+        if host is not None and host.kept.lacks_repository:
+            items.append(Item("warn", _url_of(agent), f"{short(agent.hostname)} lacks a repository", host.kept.trouble))
+    for entry in guests.without_repository:
+        title = f"{short(entry.guest.name)} lacks a repository"
+        items.append(Item("warn", f"{GUESTS}/{entry.guest.id}", title, entry.upkeep.kept.trouble))
+    yield from items[:FIRST_FEW]
+    yield from _more(items, "warn", "/console/updates", "hosts and guests that lack a repository")
+
+
 def _doubtful_work(fleet: Overview) -> Iterator[Item]:
     for row in fleet.doubtful[:MAX_SHOWN]:
         if verdict := row.order.verdict:
@@ -262,7 +285,7 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
 
 
 def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
-    if count := guests.updates["unknown"]:
+    if count := guests.updates["unknown"] - sum(entry.updates == "unknown" for entry in guests.without_repository):
         title = f"Updates unknown for {plural(count, 'guest')}"
         yield Item("unknown", f"{GUESTS}?updates=unknown", title, "A dry run finds them and changes nothing.")
     if hosts:

@@ -18,7 +18,7 @@ from nanny_ops.control.patching import package, status_update
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, System
+from nanny_ops.protocol.patch_report import Caution, PatchReport, RemainingPackage, System
 from nanny_ops.protocol.text.clock import SECOND
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 from tests.unit.control import batch_site
@@ -119,6 +119,15 @@ def test_failed_check_keeps_known_updates_and_records_the_reason(results: Result
 def test_partial_check_leaves_the_status_unknown(results: Results, asked: dict[str, Any]) -> None:
     results.end(outcome="nothing_to_do", **asked)
     assert results.rows()["web1"].state == "unknown"
+
+
+def test_target_without_a_repository_is_unknown_until_a_whole_check_finds_one(results: Results) -> None:
+    missing = Caution(code="repository_missing", text="Enable it.")
+    results.end(outcome="nothing_to_do", report=PatchReport(cautions=[missing]))
+    assert results.rows()["web1"].state == "unknown"
+    assert results.rows()["web1"].why == missing.text
+    results.end(outcome="nothing_to_do", report=PatchReport())
+    assert results.rows()["web1"].state == "up_to_date"
 
 
 @pytest.mark.rows("F17")

@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.protocol.logic.judge import Facts, OrderFacts, judge
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import (
+    Caution,
     PatchReport,
     ProbeResult,
     Protection,
@@ -57,6 +58,17 @@ def test_an_order_that_never_began_has_changed_nothing(outcome: str, level: str)
         (order(0, "nothing_to_do", left=[RemainingPackage(name="php", why="tested_gone")]), ["updates_withheld"]),
         (order(0, "nothing_to_do", left=[RemainingPackage(name="php", why="held")]), []),
         (order(left=[RemainingPackage(name="php", why="held", security=True)]), ["security_updates_left"]),
+        (order(0, "nothing_to_do", cautions=[Caution(code="repository_missing", text="x")]), ["repository_missing"]),
+        (order(cautions=[Caution(code="major_version", text="x")]), []),
+        (
+            order(
+                0,
+                "nothing_to_do",
+                left=[RemainingPackage(name="runc", why="node", security=True)],
+                cautions=[Caution(code="left_for_node", text="x")],
+            ),
+            ["left_for_node"],
+        ),
         (order(stale=[StaleService(name="dbus", why="protected")]), []),
         (order(stale=[StaleService(name="php", why="still_stale")]), ["restart_required"]),
         (order(reboot_required=None), []),

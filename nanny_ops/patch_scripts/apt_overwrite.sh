@@ -1,0 +1,34 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# Name the files that were changed on this system, and that an upgrade replaces without a question: dpkg keeps only
+# configuration files.
+#
+# "dpkg --verify" would read every file of each package. A package's files are no newer than its list of checksums, so
+# only those that are newer are read. A file that was replaced by one with an older date is not found.
+
+# The files of a package that may count: checksum, two blanks and path. Programs themselves rewrite what is below /var.
+packaged_files() { # its files in dpkg's database, without their ending
+    cat "$1.conffiles" "$database/diversions" 2>/dev/null | awk -v root="$root" 'FILENAME == "-" { kept[$0] = 1; next }
+        { path = "/" substr($0, 35) }
+        !(path in kept) && path !~ /^\/(var|usr\/share\/(doc|man|info|locale|misc))\/|\.pyc$|\.cache$|\\/ { print $1 "  " root path }' - "$1.md5sums"
+}
+changed_files() { # the same
+    packaged_files "$1" >"$work/packaged"
+    # shellcheck disable=SC2016 # these are of the inner shell
+    cut -c 35- "$work/packaged" | tr '\n' '\0' |
+        xargs -0 -r sh -c 'find "$@" -maxdepth 0 -type f -newer "$0" -exec md5sum {} +' "$1.md5sums" 2>/dev/null |
+        awk -v skip="${#root}" 'FILENAME == ARGV[1] { packaged[$0] = 1; next } !($0 in packaged) { print substr($0, 35 + skip) }' "$work/packaged" -
+}
+
+report_overwritten() { # plan
+    awk -F '\t' -v kernels="$kernels" '$2 != "" && $3 != "" && $1 !~ kernels { print $1 }' "$1" | while read -r package; do
+        record=$database/info/$package
+        [ -f "$record.md5sums" ] || record=$record:$native
+        [ -f "$record.md5sums" ] || continue
+        changed_files "$record" | awk -v OFS='\t' -v package="$package" 'NR <= 3 { files = files (NR > 1 ? ", " : "") $0 }
+            END {
+                if (NR > 3) files = files " and " NR - 3 " more"
+                if (NR) print files, package, "The update of " package " overwrites what was changed on this system: " files \
+                    ". To keep such a change, move it to /etc (for a unit, \047systemctl edit\047), or use dpkg-divert."
+            }'
+    done | head -n 10 | cautions overwritten
+}
