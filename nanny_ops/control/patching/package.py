@@ -1,7 +1,7 @@
 """Packages of hosts and guests, stored from results, so that a search over the fleet is one query."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
@@ -9,10 +9,11 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.agent_service import health
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
@@ -43,6 +44,7 @@ REASONS = {
     "tested_gone": "the tested version has gone",
     "newer_than_tested": "newer than the canary's version",
     "too_new": "below the minimum age",
+    "node": "too new for its node",
 }
 #: The ends of a patch that has failed for some packages, and has installed the others.
 _AFTER_STOP = (StepEnd.INSTALLATION_REPAIRED, StepEnd.INSTALLATION_STOPPED_LATE)
@@ -58,12 +60,13 @@ def remember(
     changes: Iterable[PackageChange] | None,
     now: datetime,
     report: PatchReport | None = None,
+    inventory: Sequence[InstalledPackage] = (),
 ) -> None:
     """Store the packages in the result of an ended patch order; ``changes`` is None if it has no list. Idempotent.
 
-    A dry run lists all pending updates unless the order restricted it, so packages missing there are up to date. An
-    applied change leaves nothing pending for its package, unless it was rolled back. What a run has left uninstalled
-    stays pending, with the reason.
+    A run that succeeds lists all pending updates unless the order restricted it, so packages missing there are up to
+    date. An applied change leaves nothing pending for its package, unless it was rolled back. What a run has left
+    uninstalled stays pending, with the reason. Of any other run, the ``inventory`` shows what is installed by now.
     """
     if order.target != "host":
         package_store.adopt(tx, order.agent_id, order.target)
@@ -86,12 +89,46 @@ def remember(
             rows[left.name] = row
     package_store.drop(tx, order.agent_id, order.target, listed.keys() - rows.keys() if installed else ())
     package_store.remember(tx, rows.values())
-    if completed and planned and covers_all_packages(order):
+    unmentioned = [row for name, row in before.items() if name not in listed and name not in rows]
+    # Only a script that reports an inventory is sure to say what a patch has left.
+    if completed and (planned or (installed and inventory)) and covers_all_packages(order):
         excluded = order.request_as(PatchSpec).excluded  # not every script reports what it has left
-        settled = [
-            row for name, row in before.items() if not (name in listed or name in rows or first_match(name, excluded))
-        ]
+        settled = [row for row in unmentioned if not first_match(row.name, excluded)]
         package_store.mark_up_to_date(tx, order.agent_id, order.target, settled, order.id, now)
+        unmentioned = [row for row in unmentioned if first_match(row.name, excluded)]
+    if inventory and not undone:
+        _compare_with_inventory(tx, order, unmentioned, inventory, now)
+
+
+def _compare_with_inventory(
+    tx: Tx,
+    order: StoredOrder,
+    pending: Sequence[package_store.Package],
+    inventory: Sequence[InstalledPackage],
+    now: datetime,
+) -> None:
+    """Correct the pending updates of an earlier run that a failed patch, an admin or another program has installed."""
+    versions: dict[str, set[str]] = {}
+    for item in inventory:
+        versions.setdefault(item.name, set()).add(item.version)
+    removed, changed = [], []
+    for row in pending:
+        present = versions.get(ARCHITECTURE.sub("", row.name), set())
+        if not present and row.installed:
+            removed.append(row.name)
+        elif row.candidate in present:
+            changed.append(_as_installed(row, row.candidate))
+        elif len(present) == 1 and row.installed not in present:
+            (version,) = present
+            bound = _version(row.candidate)
+            is_behind = bound is None or _is_below(version, bound)
+            changed.append(replace(row, installed=version) if is_behind else _as_installed(row, version))
+    package_store.drop(tx, order.agent_id, order.target, removed)
+    package_store.remember(tx, [replace(row, operation_id=order.id, seen_at=now) for row in changed])
+
+
+def _as_installed(row: package_store.Package, version: str) -> package_store.Package:
+    return replace(row, installed=version, candidate=version, security=None, left_because="")
 
 
 def _finished(changes: Iterable[PackageChange], report: PatchReport) -> dict[str, PackageChange]:

@@ -1,5 +1,6 @@
 """What results tell about packages, and the question where an old one still is."""
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -16,6 +17,7 @@ from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.patch import PackageChange
 
 WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "viewer"})
@@ -37,18 +39,25 @@ class Results:
         self.database.write_now(lambda tx: agent_store.add(tx, row))
 
     def end(
-        self, mode: str, *changes: PackageChange, agent: str = "agent-1", target: str = "lxc:100", **asked: Any
+        self,
+        mode: str,
+        *changes: PackageChange,
+        agent: str = "agent-1",
+        target: str = "lxc:100",
+        status: str = "completed",
+        inventory: Sequence[InstalledPackage] = (),
+        **asked: Any,
     ) -> None:
         self.count, self.now = self.count + 1, self.now + timedelta(minutes=1)
         at = self.now
         done = StoredOrder(
-            f"patch-{self.count}", team_store.DEFAULT, agent, "patch", "completed", target, {"mode": mode, **asked},
+            f"patch-{self.count}", team_store.DEFAULT, agent, "patch", status, target, {"mode": mode, **asked},
             "user-1", at, at, at,
         )  # fmt: skip
 
         def write(tx: package_store.Tx) -> None:
             order_store.add(tx, done)
-            package.remember(tx, done, changes, self.now)
+            package.remember(tx, done, changes, self.now, inventory=inventory)
 
         self.database.write_now(write)
 
@@ -79,6 +88,25 @@ def test_dry_run_replaces_the_list_of_pending_updates(results: Results) -> None:
     assert results.known() == [("lxc:100", "1", "1")]
     assert results.known("bash") == [("lxc:100", "5", "7")]
     assert results.known("new") == []  # it was only planned and never there
+
+
+@pytest.mark.parametrize("mode", ["apply", "dry-run"])
+@pytest.mark.parametrize(
+    ("present", "pending"), [("1", [("lxc:100", "1", "3")]), ("2", [("lxc:100", "2", "3")]), ("3", []), ("4", [])]
+)
+def test_failed_run_does_not_leave_pending_what_its_inventory_has(
+    results: Results, mode: str, present: str, pending: list[tuple[str, str, str]]
+) -> None:
+    results.end("dry-run", change("1", "3"), change("5", "6", "removed"))
+    results.end(mode, status="failed", inventory=[InstalledPackage("openssl", present)])
+    assert results.known(pending=True) == pending
+    assert results.known("removed") == []
+
+
+def test_whole_patch_clears_an_update_that_is_no_longer_offered(results: Results) -> None:
+    results.end("dry-run", change("1", "2"))
+    results.end("apply", inventory=[InstalledPackage("openssl", "1")])
+    assert results.known(pending=True) == []
 
 
 @pytest.mark.parametrize("asked", [{"only": ["bash"]}, {"exclude": ["openssl"]}, {"security_only": True}])
