@@ -125,6 +125,7 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
                 _try_anew(run, target)
         ring.accepted_failed = 0
         ring.accepted_missed = 0
+        ring.excused = 0
         ring.baked = False
         ring.recheck = None
         progress.bake_until = None

@@ -36,13 +36,14 @@ def choose(
         return {target.place: TAGGED for target in tagged}
     wanted = Counter(package.name for target in targets for package in plans[target.place].packages or ())
 
-    def rank(target: Candidate) -> tuple[bool, bool, bool, bool, bool, int, int]:
+    def rank(target: Candidate) -> tuple[int, ...]:
         plan = plans[target.place]
         tried = sum(wanted[package.name] for package in plan.packages or ())
         is_safe, vmid = plan.protection == "snapshot", target.guest.vmid if target.guest else 0
-        # If a name server breaks, every machine suffers.
+        # If a name server breaks, every machine suffers. A broken application says nothing about packages.
         return (
             not plan.serves_dns,
+            not plan.application_updates,
             _is_spare(tx, target),
             TAG in target.tags,
             plan.packages is None,

@@ -110,7 +110,7 @@ def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -
 
 def bearable(ring: RingProgress) -> int:
     """Return how many failed targets a ring may have."""
-    return max(ring.error_budget - ring.searched, ring.accepted_failed)
+    return max(ring.error_budget - ring.searched + ring.excused, ring.accepted_failed)
 
 
 def matches(ring: Ring, target: Candidate) -> bool:

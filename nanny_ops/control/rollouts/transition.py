@@ -22,6 +22,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import TargetState, TargetStep
+from nanny_ops.protocol.updater import is_application
 
 GONE = "It is gone, or no longer in the team."
 
@@ -86,7 +87,16 @@ def fail(run: Run, target: Target, outcome: str | None, reason: str) -> None:
         # The verdict reads the evidence from the order ``probe``, which by now is the rollback or the check after it.
         is_check = orders.failed_check not in {orders.patch, orders.reboot}
         target.orders = replace(orders, probe=orders.failed_check if is_check else "")
+    is_new = target.state != "failed"
     end(run, target, "failed", outcome, reason)
+    if is_new and run.request.continues and _was_its_own_updater(target):
+        run.progress.rings[target.ring].excused += 1
+
+
+def _was_its_own_updater(target: Target) -> bool:
+    """Return whether a guest was rolled back for the update of its application."""
+    breakage = rollout_verdict.of(target).breakage
+    return target.outcome == Outcome.ROLLED_BACK and breakage is not None and is_application(breakage.package)
 
 
 def end_search(run: Run, target: Target, reason: str) -> None:

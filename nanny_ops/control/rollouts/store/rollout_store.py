@@ -43,6 +43,8 @@ class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
     has_spare: bool = False
     #: Targets that the search on clones has taken over; their failures have used up as much of the error budget.
     searched: int = 0
+    #: Failed targets that cost no budget: their own updater has broken them, which says nothing about other targets.
+    excused: int = 0
     #: Of the last ring once it has passed: whether the recheck is still to be ordered.
     recheck: Literal["due", "placed"] | None = None
 

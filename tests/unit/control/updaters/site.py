@@ -13,13 +13,14 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.outbound import Network
 from nanny_ops.control.updaters.refresh import ReleaseChecks
 from nanny_ops.protocol.patch import PatchRecord, ResultMetadata
-from nanny_ops.protocol.patch_report import PatchReport, Protection, Suspect
+from nanny_ops.protocol.patch_report import PatchReport, Protection, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.updater import COMMUNITY, Updater, UpdaterResult, VersionFile
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
 
 UPDATERS = {"mode": "apply", "run_updaters": True, "protect": "prefer-snapshot"}
+FAILED = ServiceChange(kind="service", name="notes.service", how="failed", lost=True, text="notes.service has failed")
 SCRIPT = """APP="Notes"
 function update_script() {
   header_info
@@ -117,7 +118,8 @@ class Site:
         report = PatchReport(updater_results=[result], protection=snapshot)
         if self.breaks_off or (not why and self.newest == self.bad):
             suspects = [Suspect(name="app:notes", version="" if why else self.newest, why="updater")]
-            return replace(report, rolled_back=True, suspects=suspects), "rolled_back"
+            watch = Watch(result="broken", reason="notes.service has failed.", lost=[FAILED])
+            return replace(report, rolled_back=True, suspects=suspects, watch=watch), "rolled_back"
         if why:
             return report, "nothing_to_do"
         self.runs[name] = self.newest

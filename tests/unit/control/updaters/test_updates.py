@@ -140,6 +140,16 @@ def test_without_a_known_newest_version_a_rolled_back_application_waits_for_its_
     assert site.started == ["db", "db", "db"]
 
 
+@pytest.mark.parametrize(("after_failure", "state"), [("continue", "completed"), ("wait", "halted")])
+def test_broken_applications_do_not_halt_a_schedule(site: Site, after_failure: str, state: str) -> None:
+    site.runs = dict.fromkeys(("test", "db", "wiki"), "1.0")
+    site.bad = "1.1"
+    site.settings = Settings()
+    key = site.sim.start(policy=UPDATERS, after_failure=after_failure, rings=[{"max_failures": 0}])
+    site.sim.run()
+    assert site.sim.get(key).state == state, site.sim.get(key).reason
+
+
 def test_a_download_that_breaks_off_holds_nothing(site: Site) -> None:
     site.trouble = "download_failed"
     site.breaks_off = True
