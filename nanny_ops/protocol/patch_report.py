@@ -192,7 +192,11 @@ class Watch:
 
     def facts(self) -> dict[str, str]:
         """Return what it has proven, for a list of fields."""
-        return {"asked": ", ".join(self.asked), "only seen running": ", ".join(self.only_running)}
+        return {
+            "asked": ", ".join(self.asked),
+            "only seen running": ", ".join(self.only_running),
+            "application not asked": ", ".join(self.unasked_applications),
+        }
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -189,6 +189,7 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
     rows.append(("ordered rollbacks", rollbacks))
     for name, feature, is_allowed in (
         ("image updates", "images", policy.images),
+        ("updaters", "updaters", policy.updaters),
         ("rehearsals", "rehearsals", policy.rehearsals),
         ("release upgrades", "release-upgrades", RELEASE_UPGRADE in policy.operations),
     ):

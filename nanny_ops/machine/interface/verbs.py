@@ -20,6 +20,7 @@ from nanny_ops.protocol.prune import Doomed, Removal
 from nanny_ops.protocol.readiness import ReadinessReport
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from nanny_ops.protocol.signature import SigningKey
+from nanny_ops.protocol.updater import UpdaterPlan
 
 
 class JobPhase(StrEnum):
@@ -236,6 +237,8 @@ class ScriptJob:
     output: Literal["packages", "text"] = "packages"
     #: What it does about the container images of a guest, beyond listing them.
     images: ImagePlan | None = None
+    #: What it does about the updaters of a guest's applications, beyond listing them.
+    updaters: UpdaterPlan | None = None
     #: Whether a dry run also finds out if the health check can read the target.
     tries_health_check: bool = False
 
@@ -256,7 +259,7 @@ class RebootJob:
     keep_quorum: bool = False
     #: Whether quorum may be lost nonetheless, if all votes are present and HA manages no guest.
     allow_quorum_loss: bool = False
-    #: Whether a container may be killed that has not shut down in time.
+    #: Whether a container may be killed that has not shut down in time, and the check of the next boot is left out.
     force: bool = False
     guest: Literal["lxc", "qemu"] = "lxc"
 

@@ -219,6 +219,8 @@ def _written(job: Job) -> bytes:
         del order["output"]
     if job.images is None:
         del order["images"]
+    if job.updaters is None:
+        del order["updaters"]
     return json.dumps(order, sort_keys=True).encode()
 
 

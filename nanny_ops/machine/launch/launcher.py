@@ -240,6 +240,7 @@ def _seconds(directory: Path) -> int:
         protection = PROTECTION if plan.get("protect", "none") != "none" else 0
         runs = 2 if plan.get("release_upgrade") else 1  # the download has the same limit
         runs += 2 if (order.get("images") or {}).get("update") else 0  # so have the pulls and the recreation
+        runs += 1 if (order.get("updaters") or {}).get("run") else 0
         trial = rehearsal.seconds(int(order["timeout_seconds"])) if plan.get("rehearse") else 0
         wait = int((plan.get("release_upgrade") or {}).get("wait_for_repair_seconds", 0))
         more = hooks + protection + trial + repair_wait.longest(wait, int(order["timeout_seconds"]))

@@ -10,9 +10,11 @@ from nanny_ops.machine.procedure import hook, probe, reason, sight
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import NEXT_BOOT
 
 
 def tell_the_watch(context: JobContext, run_result: RunResult) -> None:
@@ -20,8 +22,10 @@ def tell_the_watch(context: JobContext, run_result: RunResult) -> None:
     stdout = run_result.done.stdout if run_result.done else b""
     rule = context.plan.reboot
     may_reboot = run_result.outcome in GOOD and not context.journal.facts.was_stopped
+    may_reboot = may_reboot and not note.read(stdout).report().cautions_of(NEXT_BOOT)
     is_asked_for = rule == "always" or (rule == "if-required" and bool(note.read(stdout).reboot_required))
-    changed = {package.name: package.version for package in packages_or_none(stdout) or ()}
+    packages = updater_results.with_packages(context, packages_or_none(stdout) or ())
+    changed = {package.name: package.version for package in packages}
     context.remember(changed_packages=changed, reboot_follows=may_reboot and is_asked_for)
 
 

@@ -11,9 +11,11 @@ from msgspec import UNSET, Struct, UnsetType, field
 
 from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Protection, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.readiness import ReadinessReport
 from nanny_ops.protocol.repair_wait import RepairWait
+from nanny_ops.protocol.updater import Updater, UpdaterResult
 
 #: When a target is looked at.
 Stage = Literal["before", "after", "after_rollback"]
@@ -61,6 +63,23 @@ class ProjectWork(Struct, frozen=True, kw_only=True):
     #: What an earlier release has recorded in their place: one ``up``, and the ID of each other image that it looks at.
     argv: list[str] = field(default_factory=list)
     pins: dict[str, str] = field(default_factory=dict)
+
+
+class UpdaterRun(Struct, frozen=True, kw_only=True):
+    """The turn of one application's updater; it is recorded just before the updater starts, and again at its end."""
+
+    result: UpdaterResult
+    has_ended: bool = False
+    was_cancelled: bool = False
+    #: Whether the application or a part of it has got another version.
+    has_moved: bool = False
+    #: Whether it has left something that must be rolled back, even if the guest still answers.
+    is_half_done: bool = False
+    #: Whether it has ended by its own decision before any change that can be seen.
+    is_idle: bool = False
+    #: Whether it is a likelier cause of a broken guest than the packages.
+    is_lead: bool = False
+    packages: list[PackageChange] = field(default_factory=list)
 
 
 class Fingerprint(Struct, frozen=True, kw_only=True):
@@ -135,6 +154,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     began: str = ""
     #: The value of a ``StepEnd``, noted by whichever step knows how the job ends; a later one replaces it.
     end: str = ""
+    #: The kind of appliance that the guest has turned out to be before the script.
+    appliance: str = ""
     #: The free bytes of the storage to which the update writes; 0 if they are ample, or unknown.
     storage_free: int = 0
 
@@ -250,6 +271,11 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: The guest's applications after the job; None if they were not listed.
     applications: Applications | None = None
 
+    # Updaters
+    updater_runs: list[UpdaterRun] = field(default_factory=list)
+    #: The guest's updaters after the job; None if they were not listed.
+    updaters: list[Updater] | None = None
+
     # A release upgrade
     readiness: ReadinessReport | None = None
     #: The checks of the readiness that the order has overridden.
@@ -312,6 +338,7 @@ class JobFacts(Struct, frozen=True, kw_only=True):
 #: The fields that decide nothing, so that a job can go on without them. Any other one that cannot be read ends it.
 ONLY_REPORTED = frozenset(
     {
+        "appliance",
         "applications",
         "boot_services",
         "clone_failure",
@@ -329,5 +356,6 @@ ONLY_REPORTED = frozenset(
         "suspects",
         "unproven",
         "unreadable",
+        "updaters",
     }
 )

@@ -6,6 +6,7 @@ from nanny_ops.machine.procedure.applications import update
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.targets.script_run import RunResult, describe, packages_or_none
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -28,6 +29,7 @@ def of_job(context: JobContext, run_result: RunResult, *, restored: bool) -> str
         words.append(_OF_END[run_result.end])
     if not facts.rolled_back:
         words.append(update.summary(context))
+    words.append(updater_results.summary(context))
     if run_result.outcome not in (Outcome.UNHEALTHY, Outcome.ROLLBACK_FAILED):  # these name what is lost
         words.append(comparison.losses(context))
     words.append(_doubt(context, run_result))

@@ -1,7 +1,7 @@
-"""Run the steps of a job: preflight, pull, protect, start, hooks, script, images, probes, rollback, restore.
+"""Run the steps of a job: preflight, pull, protect, start, hooks, script, images, updaters, probes, rollback.
 
 The steps after the script always run to the end. If a supervisor is killed, the next one resumes after the script:
-the script and the hooks are started at most once.
+the script, the hooks and the updaters are started at most once.
 
 ``ending.py`` names the end of a job, and the table in ``protocol/logic/step_end.py`` says what follows. The job asks
 that table in two places: :meth:`Workflow._conclude` for a rollback, :meth:`Workflow._release` for a needless snapshot.
@@ -30,10 +30,13 @@ from nanny_ops.machine.procedure import (
     sight,
 )
 from nanny_ops.machine.procedure.applications import listing, update
-from nanny_ops.machine.procedure.health import readability, result, stoppage
+from nanny_ops.machine.procedure.health import readability, result, stoppage, updater_suspects
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.procedure.updaters import listing as updater_listing
+from nanny_ops.machine.procedure.updaters import results as updater_results
+from nanny_ops.machine.procedure.updaters import step as updater_step
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
@@ -113,6 +116,7 @@ class Workflow:
         return replace(
             notes,
             end=facts.end,
+            appliance=facts.appliance or notes.appliance,
             steps=context.journal.steps,
             probes=context.probes[:256],
             boot_services=facts.boot_services[:MAX_PATHS],
@@ -125,6 +129,8 @@ class Workflow:
             applications=facts.applications,
             images=update.results(context),
             outside_data=update.outside_data(context),
+            updaters=facts.updaters,
+            updater_results=updater_results.for_report(context),
             hooks=context.hooks,
             protection=protection.get_protection(context),
             rolled_back=facts.rolled_back,
@@ -207,11 +213,11 @@ class Workflow:
     def _after(self, run_result: RunResult) -> RunResult:
         """Run the steps after the script, whatever its outcome, and return the final result."""
         context = self.context
-        run_result = self._recreate(run_result)
+        run_result = self._update_applications(run_result)
         # From here on the result has an end only if nothing was changed, or if a check has named one.
         run_result = replace(run_result, end=ending.without_change(context, run_result))
         if self._can_be_checked(run_result):
-            run_result = self._verify(run_result)
+            run_result = self._without_idle_updaters(self._verify(run_result))
         run_result = self._with_end(run_result)
         update.tidy(context)
         if context.journal.facts.ready:
@@ -225,17 +231,33 @@ class Workflow:
         self._release(run_result)
         return replace(run_result, reason=reason.of_job(context, run_result, restored=restored))
 
-    def _recreate(self, run_result: RunResult) -> RunResult:
-        """Give the containers their new images, which is a change also if the script had nothing to do."""
+    def _update_applications(self, run_result: RunResult) -> RunResult:
+        """Give the containers their new images and run the updaters, which is a change even if the script made none."""
         context = self.context
         is_due = context.journal.facts.script_begun and run_result.outcome in CHANGED
-        # A job without a network is ordered again, and so has to leave the images as they are too.
+        # A job without a network is ordered again, and so has to leave the applications as they are too.
         if is_due and ending.said_by_script(run_result) is not StepEnd.NO_NETWORK:
             update.recreate(context)
-        if run_result.outcome is not Outcome.NOTHING_TO_DO or not context.journal.begun(update.RECREATE):
+            if update.failure(context) is None:
+                updater_step.run(context, self._notes(run_result))
+        has_changed = context.journal.begun(update.RECREATE) or updater_results.has_run(context)
+        if run_result.outcome is not Outcome.NOTHING_TO_DO or not (has_changed or context.journal.facts.updater_runs):
             return run_result
-        has_left = any(package.version for package in self._notes(run_result).left)
-        return replace(run_result, outcome=Outcome.OK, reason=run_result.reason if has_left else "No package changes.")
+        if not any(package.version for package in self._notes(run_result).left):
+            run_result = replace(run_result, reason="No package changes.")
+        return replace(run_result, outcome=Outcome.OK) if has_changed else run_result
+
+    def _without_idle_updaters(self, run_result: RunResult) -> RunResult:
+        """Return "nothing to do" for a checked job in which only updaters have run, and have found nothing to do."""
+        context, facts = self.context, self.context.journal.facts
+        if facts.script_outcome is not Outcome.NOTHING_TO_DO or not updater_results.were_idle(context):
+            return run_result
+        watch = result.watch(context)
+        is_well = run_result.outcome is Outcome.OK and watch is not None and watch.result == "healthy"
+        has_more = context.journal.begun(update.RECREATE) or any(one.stage == "post" for one in context.plan.hooks)
+        if not is_well or run_result.end is not None or has_more or facts.reboot_follows:
+            return run_result
+        return replace(run_result, outcome=Outcome.NOTHING_TO_DO, end=StepEnd.NOTHING_TO_DO)
 
     def _with_end(self, run_result: RunResult) -> RunResult:
         """Return the result with the end of the job, and record that for the report."""
@@ -258,6 +280,7 @@ class Workflow:
         stoppage.record(context, stdout)
         if is_in_sight:
             listing.record(context, stdout)
+            updater_listing.record(context, stdout)
             readability.record(context)
 
     def _can_be_checked(self, run_result: RunResult) -> bool:
@@ -293,7 +316,7 @@ class Workflow:
 
     def _unchecked(self, run_result: RunResult, failure: RunResult | None) -> RunResult:
         """Return the result for a guest that was lost from sight; a later check makes up only for the probes."""
-        has_done_the_rest = self.context.journal.begun("probe") and update.failure(self.context) is None
+        has_done_the_rest = self.context.journal.begun("probe") and _failure_of_applications(self.context) is None
         if failure is not None and not has_done_the_rest:
             return self._conclude(run_result, replace(failure, end=StepEnd.FAILED))
         return replace(run_result, end=StepEnd.OUT_OF_SIGHT if run_result.outcome in GOOD else StepEnd.FAILED)
@@ -310,10 +333,10 @@ class Workflow:
         if failure is None and run_result.outcome in CHANGED:
             failure = checks.post_hooks(context)
         failure = failure or self._before_probes(run_result) or checks.health(context)
-        recreation = update.failure(context)
-        if recreation is None:
+        of_applications = _failure_of_applications(context)
+        if of_applications is None:
             return failure
-        outcome, why = recreation
+        outcome, why = of_applications
         return replace(failure, reason=f"{why} {failure.reason}") if failure else RunResult(outcome, why)
 
     def _conclude(self, run_result: RunResult, failure: RunResult | None) -> RunResult:
@@ -321,6 +344,8 @@ class Workflow:
         if failure is None:
             return self._recovered(run_result)
         end = ending.of_failure(failure)
+        if step_end.is_broken(end) and updater_results.has_run(self.context):
+            self.context.remember(suspects=updater_suspects.after_failure(self.context.journal.facts))
         outside = update.outside_data(self.context)
         if step_end.follows(end) is Next.ROLL_BACK and rollback.possible(self.context) and not outside:
             return self._roll_back(run_result, failure)
@@ -381,6 +406,10 @@ def repair_options(context: JobContext) -> list[str]:
     """
     is_offered = PUT_BACK_MARK in context.job.script and not context.job.dry_run
     return ["--put-back"] if is_offered and rollback.possible(context) else []
+
+
+def _failure_of_applications(context: JobContext) -> tuple[Outcome, str] | None:
+    return update.failure(context) or updater_results.failure(context)
 
 
 def _has_changed_nothing(run_result: RunResult) -> bool:

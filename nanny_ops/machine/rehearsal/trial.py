@@ -161,6 +161,7 @@ def _apart(context: JobContext, name: str, pve: PveGuest | None, target: Target,
     (directory / "cancel").symlink_to(context.directory / "cancel")
     plan = Plan(probes=probes, release_upgrade=context.plan.release_upgrade)
     job = replace(context.job, vmid=pve.vmid if pve else None, argv=script.for_clone(context.job.argv), images=None)
+    job = replace(job, updaters=None)  # they need the network, so they run only on the original
     journal = Journal(directory, context.now)
     return replace(
         context, directory=directory, job=job, plan=plan, target=target, pve=pve, journal=journal, probes=[], notes=[]

@@ -13,6 +13,8 @@ _COUNT_SUFFIX = re.compile(r"\s*(?:Upgrading|Updating|Installing|Reinstalling|Do
 SCRIPT, RUNNING = "script", "running"
 #: The step in which all services are back and only have to stay up.
 WATCH = "watch"
+#: The step that runs the updaters of applications.
+UPDATERS = "updaters"
 #: The steps of a rehearsal, which come before the snapshot.
 CLONE_SCRIPT = "clone-script"
 REHEARSAL_STEPS = (
@@ -88,4 +90,5 @@ def planned(order: Any) -> list[str]:
     if getattr(order, "release_upgrade", None):
         before = ["preflight", "space", "readiness", "download", *rehearsal, "protect", *hooks, "baseline"]
         return [*before, SCRIPT, "reboot", "probe", "restore"]
-    return ["preflight", "space", *rehearsal, "protect", *hooks, *looks, SCRIPT, *bake, "restore"]
+    updaters = [UPDATERS] if getattr(order, "run_updaters", False) else []
+    return ["preflight", "space", *rehearsal, "protect", *hooks, *looks, SCRIPT, *updaters, *bake, "restore"]

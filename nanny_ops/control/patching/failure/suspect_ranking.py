@@ -13,12 +13,13 @@ from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import INSTALLATION, Suspect
+from nanny_ops.protocol.updater import UPDATER
 
 #: Why a version is suspected if the node does not name it: no other target runs it, or it runs well elsewhere.
 UNTESTED = "untested"
 ELSEWHERE = "elsewhere"
 #: The values of ``Suspect.why`` that tie a package to the failure itself, and not just to the failing service.
-_STRONG = frozenset({INSTALLATION, BOOT, "named", "unit", "logged", "configuration"})
+_STRONG = frozenset({INSTALLATION, BOOT, UPDATER, "named", "unit", "logged", "configuration"})
 
 
 @dataclass(frozen=True)

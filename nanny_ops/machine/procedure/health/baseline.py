@@ -12,12 +12,14 @@ from typing import Self
 import msgspec
 
 from nanny_ops.machine.launch.profile_store import ProfileStore
+from nanny_ops.machine.procedure.health import updater_suspects
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.machine.trust.policy import HOST
 from nanny_ops.protocol.application import ImageUpdate
 from nanny_ops.protocol.logic.health import SERVICES
+from nanny_ops.protocol.patch_report import Suspect
 
 FOLDER = "baselines"
 #: Seconds after which the file of a target that was not patched again is removed; a ring may bake for 30 days.
@@ -35,6 +37,8 @@ class Baseline:
     packages: dict[str, str] = field(default_factory=dict)
     #: The images that it has given to containers.
     images: list[ImageUpdate] = field(default_factory=list)
+    #: The applications whose updaters it has run.
+    applications: list[Suspect] = field(default_factory=list)
     #: Until when a service that the patch or its reboot has left down may be started, in seconds since 1970.
     starts_until: float = 0
     #: The services that its watches have seen to draw a new port at each start.
@@ -95,6 +99,7 @@ def of_job(context: JobContext) -> Baseline | None:
     facts = context.journal.facts
     if facts.baseline is not None:
         baseline = msgspec.convert(facts.baseline, Baseline)
+        baseline = replace(baseline, applications=updater_suspects.of_job(facts))
         return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
     if why := facts.unread_before.get(SERVICES):
         return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[]), unread=why)

@@ -8,10 +8,11 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import container_suspects, look, shell, signs, suspects
+from nanny_ops.machine.procedure.health import container_suspects, look, shell, suspects, updater_suspects
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
+from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -25,6 +26,16 @@ MAX_UNITS, MAX_NEIGHBOURS, MAX_FILES, LOG_SECONDS, MAX_TEXT = 3, 4, 5, 3, 4096
 #: Services that no application passes its requests to, and whose logs are full of strangers' errors.
 _BASE = re.compile(r"systemd-|dbus|sshd?\.|crond?\.|rsyslog|fail2ban|qemu-guest")
 _MASKED = "The unit is masked, so it cannot be started."
+_NO_JOURNAL = (
+    "There is no journal, so what the service has printed is lost. "
+    "In a container, journald may need the feature nesting."
+)
+#: How a client passes on that its server refuses it, or has gone.
+_OF_ITS_SERVER = re.compile(
+    r"\b(?:MISCONF|READONLY|NOAUTH|OOM command|LOADING Redis)\b|server has gone away|Lost connection to"
+    r"|[Tt]oo many (?:connections|clients)"
+    r"|server closed the connection|Connection closed by server|in a read-only transaction|--read-only option"
+)
 
 
 class Said(NamedTuple):
@@ -35,23 +46,26 @@ class Said(NamedTuple):
 
 
 def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequence[Finding]) -> None:
-    """Record the evidence and the suspects of a bad result, in two calls into the target."""
+    """Record the evidence and the suspects of a bad result, in two or three calls into the target."""
     findings = [one for one in findings if one.weight != "note"]
-    failing = list(dict.fromkeys(one.unit for one in findings if one.unit))[:MAX_UNITS]
+    servers = failed_servers(baseline.before, findings)
+    failing = list(dict.fromkeys([*servers, *(one.unit for one in findings if one.unit)]))[:MAX_UNITS]
     neighbours = _neighbours(baseline.before, now, failing)
     said = [*_told(baseline.before, now, findings), *_logs(context, baseline.before, now, failing + neighbours)]
-    said = in_order(said, failing)
-    found = [one.evidence for one in said]
-    statuses = {name: unit.status() for name in failing if (unit := now.find(name))}
-    found += [saved(name, "status", status, "") for name, status in statuses.items() if status]
+    if now.lacks_journal:
+        said += _tests_of_stopped(context, now, failing)
+    said = in_order(said, failing, servers)
+    found = [*(one.evidence for one in said), *_statuses(now, failing)]
     context.remember(evidence=found[:MAX_EVIDENCE])
-    leads = trail(said, failing, neighbours)
+    leads = trail(said, failing, neighbours, servers)
     named = container_suspects.find(baseline, now, leads.units)
     if not (named and all(name.startswith(CONTAINER) for name in leads.units)):
         # The paths in a container's log are not those of the guest's packages.
         is_inside = leads.clue is not None and leads.clue.subject.startswith(CONTAINER)
         others = suspects.find(context.target, baseline, leads._replace(clue=None) if is_inside else leads)
         named += [one for one in others if one.name not in {other.name for other in named}]
+    is_down = any(one.change.item.kind in ("service", "port") and one.unit in leads.units for one in findings)
+    named = updater_suspects.ranked(baseline.applications, named, leads.units, is_service_down=is_down)
     context.remember(suspects=named)
 
 
@@ -71,43 +85,83 @@ def of_services(context: JobContext, before: Look, now: Look, findings: Sequence
     return in_order([*_told(before, now, findings), *_logs(context, before, now, failing)], failing)
 
 
-def in_order(said: Sequence[Said], failing: Sequence[str]) -> list[Said]:
-    """Return the evidence with the likeliest cause first.
+def failed_servers(before: Look, findings: Sequence[Finding]) -> list[str]:
+    """Return the servers whose failure would explain the errors of other services.
+
+    A server that answers worse in its own protocol, such as a database, comes before an application that only has a
+    port. A failing page shows nothing against its web server, which may only pass it on.
+    """
+    listening = {item.unit for item in before.served.items if item.kind in ("port", "socket")}
+    asked = {answer.unit for answer in before.all_answers.values()}
+    failed = []
+    for finding in findings:
+        kind = finding.change.item.kind
+        is_grave = (finding.weight == "firm" and kind != "page") or (kind == "answer" and finding.change.lost)
+        if is_grave and finding.unit and finding.unit in listening | asked and finding.unit not in failed:
+            failed.append(finding.unit)
+    return [name for name in failed if name in asked] or failed
+
+
+def in_order(said: Sequence[Said], failing: Sequence[str], servers: Sequence[str] = ()) -> list[Said]:
+    """Return the evidence with the likeliest cause first; ``servers`` are those of :func:`failed_servers`.
 
     What other services say counts only if the failure may come from them: a page fails, or a service blames another.
     """
     own = [one for one in said if one.unit in (*failing, "")]
-    if any(not one.unit or decisive_line.blames_another(one.evidence.line) for one in own):
+    if any(not one.unit or _blames_another(one.evidence.line) for one in own):
         own += [one for one in said if one not in own and _has_own_error(one)]
+    leading = _at_fault(said, servers)
 
-    def place(one: Said) -> tuple[bool, bool, bool, int]:
+    def place(one: Said) -> tuple[bool, bool, bool, bool, int]:
         line = one.evidence.line
-        return not line, not _is_clue(one), one.unit not in failing, -decisive_line.gravity(line)
+        is_other = one.unit not in failing
+        return not line, not _is_clue(one), one.unit not in leading, is_other, -decisive_line.gravity(line)
 
     return sorted(own, key=place)
 
 
-def trail(said: Sequence[Said], failing: Sequence[str], neighbours: Sequence[str]) -> suspects.Trail:
-    """Return where ordered evidence leads: to the service with the decisive line, or past those that blame another."""
-    if said and _is_clue(first := said[0]):
-        units, clue = [first.unit] if first.unit else list(failing), first.evidence
+def trail(
+    said: Sequence[Said], failing: Sequence[str], neighbours: Sequence[str], servers: Sequence[str] = ()
+) -> suspects.Trail:
+    """Return where ordered evidence leads: to the service with the decisive line, or past those that blame another.
+
+    A server that has failed comes before its clients, even if only they have logged something.
+    """
+    leading = _at_fault(said, servers)
+    clues = [one for one in said if _is_clue(one) and (not leading or one.unit in (*leading, ""))]
+    if clues:
+        units = [clues[0].unit] if clues[0].unit else leading or list(failing)
+        clue = clues[0].evidence
+    elif leading:
+        units, clue = leading, None
     else:
         complaining = {one.unit for one in said if one.evidence.line}
         units, clue = [name for name in failing if name not in complaining] or list(failing), None
     return suspects.Trail(units, [name for name in (*failing, *neighbours) if name not in units], clue)
 
 
+def _at_fault(said: Sequence[Said], servers: Sequence[str]) -> list[str]:
+    """Return the failed servers that do not say that another one has failed them."""
+    clients = {one.unit for one in said if _blames_another(one.evidence.line)}
+    clients -= {one.unit for one in said if _is_clue(one)}
+    return [name for name in servers if name not in clients]
+
+
+def _blames_another(line: str) -> bool:
+    return decisive_line.blames_another(line) or _OF_ITS_SERVER.search(line) is not None
+
+
 def _is_clue(one: Said) -> bool:
     """Return whether evidence shows the cause itself; a page must say more than that there is an error."""
     line = one.evidence.line
-    if not line or decisive_line.blames_another(line):
+    if not line or _blames_another(line):
         return False
     return bool(one.unit) or decisive_line.says_what_failed(line)
 
 
 def _has_own_error(one: Said) -> bool:
     line = one.evidence.line
-    return decisive_line.gravity(line) >= decisive_line.ERROR and not decisive_line.blames_another(line)
+    return decisive_line.gravity(line) >= decisive_line.ERROR and not _blames_another(line)
 
 
 def _neighbours(before: Look, now: Look, failing: Sequence[str]) -> list[str]:
@@ -125,9 +179,7 @@ def _neighbours(before: Look, now: Look, failing: Sequence[str]) -> list[str]:
 def _told(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said]:
     """Yield what the looks have already seen: failed tests of a configuration, pages, and answers."""
     about = {one.unit for one in findings}
-    for (name, _kind), problem in now.checks.items():
-        if problem and name in about:
-            yield Said(name, saved(name, "config_test", problem, problem))
+    yield from _found_by_tests(before, now, findings)
     for name in (name for name in about if name in now.containers and now.containers[name].error):
         yield Said(name, saved(name, "status", now.containers[name].error, now.containers[name].error))
     for name in (name for name in about if name and (unit := now.find(name)) and unit.load == "masked"):
@@ -144,6 +196,41 @@ def _told(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said
         yield Said("", saved(change.item.name, "answer", change.text, _words(before, now, change.item)))
 
 
+def _found_by_tests(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said]:
+    """Yield the failed tests of these findings' services, and the lines on which the findings rest."""
+    about = {one.unit for one in findings}
+    for (name, kind), problem in now.checks.items():
+        # Some libraries have always been missing, such as those of a module for another platform.
+        is_old = kind.startswith("library ") and before.checks.get((name, kind)) != ""
+        if problem and name in about and not is_old:
+            yield Said(name, saved(name, "config_test", problem, problem))
+    for one in findings:
+        if one.line and one.line not in now.checks.values():
+            kind = "config_test" if one.change.how == "cannot_start" else "log"
+            yield Said(one.unit, saved(one.unit, kind, one.line, one.line))
+
+
+def _statuses(now: Look, failing: Sequence[str]) -> Iterator[SavedEvidence]:
+    for name in failing:
+        unit = now.find(name)
+        if unit is not None and (status := unit.status()):
+            yield saved(name, "status", f"{status}\n{_NO_JOURNAL}" if now.lacks_journal else status, "")
+
+
+def _tests_of_stopped(context: JobContext, now: Look, failing: Sequence[str]) -> Iterator[Said]:
+    """Yield the failed tests of the services that are down, which a look leaves out."""
+    stopped = [name for name in failing if name.endswith(".service") and (unit := now.find(name)) and not unit.is_up]
+    if not stopped:
+        return
+    (answer,) = target_query.run_queries(context.target, [look.next_start_query("--also", *stopped)])
+    tested = Look(profile_rows=[], rows=answer.output.splitlines() if answer.code is not None else [])
+    for (name, kind), problem in tested.checks.items():
+        # systemd removes the folder that sshd needs for its test when the service ends.
+        is_of_stop = "Missing privilege separation directory" in problem
+        if problem and name in stopped and not is_of_stop and (name, kind) not in now.checks:
+            yield Said(name, saved(name, "config_test", problem, problem))
+
+
 def _words(before: Look, now: Look, item: Item) -> str:
     """Return what a server or a check of the admin has said of its failure."""
     if item.kind == "check":
@@ -158,7 +245,7 @@ def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) ->
     grown = [path for path, size in now.logs.items() if size != start.sizes.get(path, 0)]
     files: dict[str, str] = {}
     for name in units:
-        files |= {path: name for path in grown if path not in files and signs.is_log_of(name, path)}
+        files |= {path: name for path in grown if path not in files and is_log_of(name, path)}
     journals = [name for name in units if now.has_systemd and not name.startswith((SUPERVISED, CONTAINER))]
     sources = [(name, "unit", name, before.time, start.time) for name in journals]
     sources += [(name, "container", name, before.time, before.time) for name in units if name in now.containers]

@@ -8,6 +8,18 @@ from nanny_ops.patch_scripts.assembled import compact
 
 #: Which service has which test of its configuration; it is put before the scripts that ask.
 CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
+#: The files whose functions a script needs.
+_PARTS = {
+    "listeners": ("sites",),
+    "next_start": ("config_tests", "log_files", "needs"),
+    "runtimes": ("needs",),
+    "plugins": ("own_program",),
+    "signs": ("log_files", "telling"),
+}
+
+
+#: What makes a program of the admin fit to run; the updaters of applications need it too.
+OWN_PROGRAM = Path(__file__).with_name("own_program.sh")
 
 
 def query(name: str, *arguments: str, seconds: int, max_output: int) -> Query:
@@ -17,5 +29,5 @@ def query(name: str, *arguments: str, seconds: int, max_output: int) -> Query:
 
 @cache
 def _text(name: str) -> str:
-    before = CONFIG_TESTS.read_text("ascii") if name == "next_start" else ""
-    return compact(before + Path(__file__).with_name(f"{name}.sh").read_text("ascii"))
+    parts = [*_PARTS.get(name, ()), name]
+    return compact("".join(Path(__file__).with_name(f"{part}.sh").read_text("ascii") for part in parts))

@@ -1,0 +1,63 @@
+"""What community-scripts leaves in a guest: the command ``update``, and files with versions."""
+
+import re
+from collections.abc import Iterable, Sequence
+
+from nanny_ops.protocol.updater import FOLDER, MAX_UPDATERS, VersionFile
+
+UPDATE = "/usr/bin/update"
+#: The address of the script in ``update``. Host, branch and the program that downloads it have changed over the years.
+_ADDRESS = re.compile(
+    r"https://[\w.-]+/(?:community-scripts/ProxmoxVED?|tteck/Proxmox)/(?:[\w.-]+/)*?"
+    r"(?P<folder>ct|addon)/(?P<name>[a-z0-9][\w.+-]{0,59})\.sh",
+    re.ASCII | re.IGNORECASE,
+)
+#: A file with the application's name may hold any word, such as the hash of a commit. Another small file of root may
+#: hold a password, so it needs numbers with dots or hyphens between them, and a name that suggests no secret.
+_ANY_VERSION = re.compile(r"[\w.+~:/@-]{1,64}", re.ASCII)
+_PLAIN_VERSION = re.compile(
+    r"(?:[A-Za-z@/_-]{0,24}[@/_-])?[vV]?\d{1,8}(?:[.-]\d{1,8})+(?:[.+~_-]?[A-Za-z][\w.-]{0,16})?"
+)
+_SECRET = re.compile(r"pass|pwd|secret|token|key|cred|history")
+
+
+def name_in(command: str) -> str:
+    """Return the name of the application that the text of ``update`` has; empty if it is another program."""
+    match = _ADDRESS.search(command)
+    return match["name"].lower() if match else ""
+
+
+def obstacle(command: str) -> str:
+    """Return why this ``update`` is never run; empty if it may be."""
+    match = _ADDRESS.search(command)
+    if match and match["folder"] == "addon":
+        return f"it starts an add-on script, which also offers to uninstall; put an updater of your own into {FOLDER}"
+    return ""
+
+
+def version_files(application: str, files: Iterable[tuple[str, str]]) -> list[VersionFile]:
+    """Return the files that hold versions, from the name and the only word of each; a later one replaces an earlier."""
+    found: dict[str, VersionFile] = {}
+    for file_name, word in files:
+        name = file_name.removeprefix(".").removesuffix("_version.txt").lower()
+        if _folded(name) == _folded(application):
+            is_version = _ANY_VERSION.fullmatch(word) is not None
+        else:
+            is_version = _PLAIN_VERSION.fullmatch(word) is not None and _SECRET.search(name) is None
+        if is_version and 0 < len(name) <= 64 and len(word) <= 64:
+            found[name] = VersionFile(name=name, version=word)
+    return sorted(found.values(), key=lambda file: file.name)[:MAX_UPDATERS]
+
+
+def version_of(application: str, files: Sequence[VersionFile]) -> str:
+    """Return the likeliest version of an application: from the file with its name, a similar name, or the only file."""
+    own = _folded(application)
+    same = [file for file in files if _folded(file.name) == own]
+    similar = [file for file in files if own in _folded(file.name) or _folded(file.name) in own]
+    if same or similar:
+        return (same or similar)[0].version
+    return files[0].version if len(files) == 1 else ""
+
+
+def _folded(name: str) -> str:
+    return re.sub(r"[^a-z0-9]", "", name.removeprefix("alpine-"))
