@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell
-from nanny_ops.machine.procedure.health.asking import differences
+from nanny_ops.machine.procedure.health.asking import coverage
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.release import shell as release_shell
 from tests.machines.server_guest import ServerGuest, server_guest
@@ -33,12 +33,12 @@ ASKED = [
     "dovecot.service (IMAP, POP3)",
     "mariadb.service (MySQL)",
     "memcached.service (memcached)",
-    "mosquitto.service (MQTT)",
+    "mosquitto.service (MQTT handshake)",
     "named.service (DNS)",
     "nginx.service (TLS)",
     "postfix@-.service (SMTP)",
     "postgresql@15-main.service (PostgreSQL)",
-    "rabbitmq-server.service (AMQP)",
+    "rabbitmq-server.service (AMQP handshake)",
     "redis-server.service (Redis)",
     "slapd.service (LDAP)",
     "smbd.service (SMB)",
@@ -129,7 +129,7 @@ def changed(guest: ServerGuest, change: str, repair: str) -> Iterator[None]:
 def test_each_server_is_asked_in_its_protocol_and_nothing_is_found(guest: ServerGuest, kind: str) -> None:
     course = guest.baseline(kind)
     assert guest.findings(course) == {}
-    asked, only_running = differences.coverage(course.before, course.last)
+    asked, only_running, _applications = coverage.of(course.before)
     assert asked == ASKED
     assert {"beanstalkd.service", "cron.service"} <= set(only_running)
     answers = course.before.all_answers.items()
@@ -163,7 +163,7 @@ def test_the_scripts_read_the_same_with_each_shell_and_awk(guest: ServerGuest, t
         assert seen.served.find("socket", "/run/mysqld/mysqld.sock")
         assert "unit nginx-common" in others[0]
         lists = (seen.profile_rows, seen.units, seen.traffic, others[0].splitlines(), facts)
-        return *map(sorted, lists), seen.checks, seen.activated, seen.zones, seen.databases, others[1]
+        return *map(sorted, lists), seen.checks, seen.activated, seen.zones, seen.sites, seen.databases, others[1]
 
     assert read(tools) == read("/opt/dash")
 

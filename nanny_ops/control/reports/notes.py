@@ -18,6 +18,7 @@ SENTENCES = {
     "rehearsed": "It was rehearsed on a clone.",
     "unproven": "The rehearsal proves nothing about {names}.",
     "checked": "Its services were checked after the patch, and were as healthy as before.",
+    "only_running": "Only seen running, not asked: {names}.",
     "rechecked": "Its services were checked again before this report.",
     "not_rechecked": "Its services were not checked again before this report.",
     "applications": "Updated: {names}.",
@@ -63,6 +64,8 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
         facts |= {"unproven": list(report.rehearsal.unproven)} if report.rehearsal.unproven else {}
     if report.watch is not None and report.watch.result == "healthy":
         facts["checked"] = []
+        if report.watch.unasked_applications:
+            facts["only_running"] = list(report.watch.unasked_applications)
         facts |= {} if rechecked is None else {"rechecked" if rechecked else "not_rechecked": []}
     new = [item for item in report.images if not item.why]
     named = {

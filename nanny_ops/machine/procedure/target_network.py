@@ -22,13 +22,13 @@ def check(context: JobContext, checks: list[NetworkCheck]) -> list[Checked]:
     Raises MachineError, StepFailed.
     """
     if context.job.vmid is None or not checks:
-        return [one() for one in checks]
+        return network_probe.run_all(checks)
     return run_in_network(_pid(context), checks)
 
 
 def run_in_network(pid: int, checks: list[NetworkCheck]) -> list[Checked]:
     """Run checks in the network namespace of a process. Raises MachineError."""
-    seconds = sum(check.seconds for check in checks)
+    seconds = 2 * sum(check.seconds for check in checks)  # the last read of a stream begins within its time
     output = _python(pid, ["-P", "-m", network_probe.__name__], seconds, network_probe.encode(checks))
     results = network_probe.decode(output, len(checks))
     if results is None:

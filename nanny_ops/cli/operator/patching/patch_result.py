@@ -10,7 +10,7 @@ from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPOSITORY_MISSING, PatchReport
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.updater import TROUBLE
-from nanny_ops.protocol.verdict import TargetVerdict
+from nanny_ops.protocol.verdict import DOWN, TargetVerdict
 
 #: Packages, services and files that a line names.
 NAMED = 8
@@ -155,6 +155,7 @@ def _changes(order: PatchOperation) -> Iterator[str]:
         "New images": sorted({item.headline() for item in report.images if not item.why}),
         "Release notes": sorted({item.link for item in report.images if item.link and not item.why}),
         "Restarted": report.restarted,
+        "Only seen running, not asked": report.watch.unasked_applications if report.watch else [],
         "Since the patch": report.changed_services(lost=False),
         "New configuration files to merge": [] if order.release_upgrade else report.conffiles,
     }
@@ -204,7 +205,8 @@ def _next_steps(ending: Ending) -> list[str]:
     if order.release_upgrade is not None:
         needs_remedy = needs_remedy and ending.outcome != Outcome.REFUSED
     else:
-        needs_remedy = needs_remedy and not steps and ending.outcome not in {Outcome.ROLLED_BACK, Outcome.REFUSED}
+        is_open = not steps or (verdict is not None and verdict.level in DOWN)
+        needs_remedy = needs_remedy and is_open and ending.outcome not in {Outcome.ROLLED_BACK, Outcome.REFUSED}
     if needs_remedy:
         steps.append(shortened(advice(order, verdict)))
     return [*steps, f"Details: nanny-ops patch show {shortened(order.id)}"]

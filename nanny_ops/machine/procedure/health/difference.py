@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change, Item
-from nanny_ops.machine.procedure.health import drawn_ports, pages, signs
+from nanny_ops.machine.procedure.health import drawn_ports, pages, signs, web_ports
 from nanny_ops.machine.procedure.health.asking import differences
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.containers import Containers
@@ -79,6 +79,7 @@ def find(course: Course, now: Look, unsteady: Collection[tuple[str, str]]) -> li
             found.append(finding)
     found += of_pages
     found += differences.of_answers(course.before, now)
+    found += differences.of_publishers(course.before, now)
     found += differences.of_plugins(course.before, now)
     return _with_signs(found, services, unsteady)
 
@@ -158,35 +159,70 @@ def _with_signs(findings: list[Finding], services: Services, unsteady: Collectio
 
 def _of_pages(before: Look, now: Look) -> Iterator[Finding]:
     """Yield the pages that answer worse than before the patch, such as with status 502 in place of 200."""
-    web_ports = {page.port.name for page in pages.choose(now)}
+    open_ports = {port.name: port for port in web_ports.tcp_ports(now)}
     for page in pages.choose(before):
         old = before.pages.get(page.url)
-        state = now.pages.get(page.url)
-        if state is None and pages.serves(old) and page.port.name in web_ports:
-            yield unknown(Item("page", page.url, "", unit=page.port.unit), "can no longer be asked", WRONG)
-        # A closed port is a finding of its own.
-        if old is None or state is None or now.served.find("port", page.port.name) is None:
+        if old is None or not pages.serves(old):
             continue
-        how = pages.worsening(old, state)
-        if not how:
-            continue
-        # The machine behind a proxy may be patched at the same time, and a rollback of the proxy would not fix it.
-        is_relayed = _may_be_relayed(page, state, before, now)
-        weight: Weight = "firm" if how == "down" and not is_relayed else "weak"
-        # Status 503 is how an application says that it is in maintenance, as during its migration.
-        patience = SILENT if how == "unavailable" or is_relayed else WRONG
         item = Item("page", page.url, old, page.port.program, page.port.unit)
-        yield loss(
-            item, "changed", f"gave {pages.describe(old)} and now gives {pages.describe(state)}", weight, patience
-        )
+        port = open_ports.get(page.port.name)
+        if port is None:
+            if _has_lost_its_high_port(page.port, before, now):
+                yield loss(item, "gone", "is gone, since its port is closed", "weak", SILENT)
+        elif page.url not in now.pages:
+            if pages.scheme_of(port, now):
+                yield unknown(item, "can no longer be asked", WRONG)
+        elif finding := _of_page(page, item, before, now):
+            yield finding
+
+
+def _of_page(page: pages.Page, item: Item, before: Look, now: Look) -> Finding | None:
+    """Return the finding about a page that was fetched both times; ``item`` has its earlier state."""
+    state = now.pages[page.url]
+    how = pages.worsening(item.state, state)
+    if pages.has_lost_its_setup(page.url, before, now):
+        how = "down"
+        predicate = "now asks for its application to be set up, as if that had lost its data"
+    elif how:
+        predicate = f"gave {pages.describe(item.state)} and now gives {pages.describe(state)}"
+    else:
+        return None
+    # The machine behind a proxy may be patched at the same time, and a rollback of the proxy would not fix it.
+    is_relayed = _may_be_relayed(page, state, before, now)
+    weight: Weight = "firm" if how == "down" and not is_relayed else "weak"
+    # Status 503 is how an application says that it is in maintenance, as during its migration.
+    return loss(item, "changed", predicate, weight, SILENT if how == "unavailable" or is_relayed else WRONG)
+
+
+def _has_lost_its_high_port(port: Item, before: Look, now: Look) -> bool:
+    """Return whether a running service has closed a port that the profile leaves out, and drawn none in its place.
+
+    Any other closed port is a finding of its own.
+    """
+    if int(port.name[4:]) not in web_ports.KERNEL_PORTS or not now.listeners:
+        return False
+    service = now.served.find("service", port.unit)
+    had = sum(other.unit == port.unit for other in web_ports.tcp_ports(before))
+    has = sum(other.unit == port.unit for other in web_ports.tcp_ports(now))
+    return service is not None and service.works and has < had
 
 
 def _may_be_relayed(page: pages.Page, state: str, before: Look, now: Look) -> bool:
     """Return whether the bad answer of a page may come from another machine."""
+    is_gateways_error = state.startswith(("502", "504"))
+    is_front = web_ports.program_of(page.port, before) in web_ports.FRONTS
     # Docker's proxy hides what runs in a container. With a new image, only a gateway's error points elsewhere.
     if _has_new_image(page.port.unit, before, now):
-        return state.startswith(("502", "504"))
-    return page.port.program in pages.PROXIES or "remote" in before.web
+        return is_gateways_error
+    if page.port.program in pages.PROXIES or page.port.unit.startswith(CONTAINER):
+        return True
+    if is_front:
+        return "remote" in before.web
+    # An application may be a gateway too; it is believed if it is the same process as before.
+    old = before.find(page.port.unit)
+    unit = now.find(page.port.unit)
+    is_untouched = old is not None and unit is not None and (old.pid, before.boot) == (unit.pid, now.boot)
+    return is_gateways_error and is_untouched and page.port.program not in web_ports.WEB_SERVERS
 
 
 def _has_new_image(name: str, before: Look, now: Look) -> bool:

@@ -10,9 +10,10 @@ from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item, Profile
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks
-from nanny_ops.machine.procedure.health import container, shell, unit
+from nanny_ops.machine.procedure.health import container, listeners, shell, unit
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
+from nanny_ops.machine.procedure.health.listeners import Listener, Site
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.text.redaction import masked_text
@@ -24,9 +25,11 @@ _SUBJECTS = (
     "services and ports",
     "the state of each service",
     "what the services need to start",
+    "virtual environments and native modules",
     "connections and logs",
     "databases and sockets",
     "its own checks",
+    "the processes behind its ports",
     "containers",
 )
 #: Where the admin of a target keeps its own checks.
@@ -41,10 +44,34 @@ class Traffic(NamedTuple):
 
 
 class LastErrors(NamedTuple):
-    """The places in a log file at which its third last and its last error begin."""
+    """The third last and the last error of a log: their places in a file, or their times in the journal."""
 
     third_last: int
     last: int
+
+
+class TellingError(NamedTuple):
+    """An error that is enough by itself, and that its log did not have earlier; see ``telling.sh``."""
+
+    #: The service or the log file.
+    source: str
+    kind: str
+    #: Of its first and its last line: the times in the journal, or the places in a file.
+    first: float
+    last: float
+    line: str
+
+
+class NativeModule(NamedTuple):
+    """A compiled module that is bound to one ABI of its runtime; see ``runtimes.sh``."""
+
+    path: str
+    #: The size and the time of its file.
+    stamp: str
+    #: The ABI of the runtime that is installed.
+    abi: str
+    #: yes or no; unknown if the module does not say for which ABI it was built.
+    fits: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,6 +85,10 @@ class Look:
     pages: dict[str, str] = field(default_factory=dict)
     #: The first words of each page.
     texts: dict[str, str] = field(default_factory=dict)
+    #: ``http`` or ``https`` for each port that has shown what it speaks, such as ``tcp/3000``; and the pages that ask
+    #: for their application to be set up. Both are None in a look of an earlier release.
+    schemes: dict[str, str] | None = None
+    setup_pages: list[str] | None = None
     #: What the servers have answered on their ports; see :mod:`nanny_ops.machine.procedure.health.asking`.
     answers: dict[str, Answer] = field(default_factory=dict)
 
@@ -119,12 +150,22 @@ class Look:
         """Return what would keep a service from starting, by service and kind of check; empty if the check passed."""
         return {(name, kind): problem.strip() for name, kind, problem in self._rows("check", 3)}
 
-    @property
-    def sites(self) -> list[str]:
+    @cached_property
+    def listeners(self) -> list[Listener]:
+        """Return the processes behind the TCP ports."""
+        return listeners.parse(self.rows)
+
+    @cached_property
+    def sites(self) -> list[Site]:
         """Return the names in the configuration of the web servers."""
-        return [name for (name,) in self._rows("site", 1)]
+        return listeners.parse_sites(self.rows)
 
     @property
+    def own_units(self) -> set[str]:
+        """Return the running services that are no part of the distribution."""
+        return {name for (name,) in self._rows("own", 1)}
+
+    @cached_property
     def web(self) -> set[str]:
         """Return ``remote`` if a web server passes requests to other machines, ``streams`` if it carries no HTTP."""
         return {word for (word,) in self._rows("web", 1)}
@@ -142,7 +183,49 @@ class Look:
     @property
     def has_journal(self) -> bool:
         """Return whether :attr:`errors` could be read."""
-        return ["journal"] not in self._rows("unread", 1)
+        return ["journal"] not in self._rows("unread", 1) and not self.lacks_journal
+
+    @property
+    def lacks_journal(self) -> bool:
+        """Return whether systemd runs, but keeps no journal."""
+        return "no_journal" in self.rows
+
+    @cached_property
+    def error_times(self) -> dict[str, LastErrors]:
+        """Return when each service has logged its third last and its last error; 0 if that is over 3 minutes ago."""
+        rows = self._rows("error_times", 3)
+        return {name: LastErrors(unit.number(third), unit.number(last)) for name, third, last in rows}
+
+    @property
+    def has_telling(self) -> bool:
+        """Return whether it comes from a release that knows telling errors."""
+        return "telling" in self.rows
+
+    @property
+    def telling_in_journal(self) -> list[TellingError]:
+        """Return the telling errors since the patch that the journal of their service did not have before."""
+        return [
+            TellingError(name, kind, unit.seconds_of(first), unit.seconds_of(last), line)
+            for name, kind, first, last, line in self._rows("telling_journal", 5)
+        ]
+
+    @property
+    def journal_begins(self) -> dict[str, int]:
+        """Return the time of the oldest line of each service with a telling error, if all its lines were read."""
+        return {name: unit.number(time) for name, time in self._rows("journal_begins", 2)}
+
+    @property
+    def telling_in_files(self) -> list[TellingError]:
+        """Return the telling errors that stand only near the end of a log file."""
+        return [
+            TellingError(path, kind, unit.number(first), unit.number(last), line)
+            for path, kind, first, last, line in self._rows("telling_file", 5)
+        ]
+
+    @cached_property
+    def native_modules(self) -> dict[tuple[str, str], NativeModule]:
+        """Return the native modules by service and package."""
+        return {(name, package): NativeModule(*rest) for name, package, *rest in self._rows("native", 6)}
 
     @property
     def has_signs(self) -> bool:
@@ -174,7 +257,7 @@ class Look:
         """Return the service of each port that systemd holds."""
         return {port: name for port, name in self._rows("activated", 2)}  # noqa: C416  the rows are lists
 
-    @property
+    @cached_property
     def address(self) -> str:
         """Return the IPv4 address of the target's first interface; empty if it has none."""
         return next((text for (text,) in self._rows("address", 1) if re.fullmatch(r"\d{1,3}(\.\d{1,3}){3}", text)), "")
@@ -188,6 +271,21 @@ class Look:
     def zones(self) -> list[tuple[str, str]]:
         """Return the primary zones of DNS servers, each after the server's program; only the first look has them."""
         return [(program, zone) for program, zone in self._rows("zone", 2)]
+
+    @property
+    def secondary_zones(self) -> list[tuple[str, str]]:
+        """Return the zones that DNS servers copy from others, as :attr:`zones` does the primary ones."""
+        return [(program, zone) for program, zone in self._rows("secondary", 2)]
+
+    @property
+    def without_localhost(self) -> set[str]:
+        """Return the DNS servers that do not answer for ``localhost`` by themselves, or may cease to."""
+        return {program for (program,) in self._rows("no_localhost", 1)}
+
+    @property
+    def publishers(self) -> dict[str, str]:
+        """Return for each broker whose log says so whether its publishers are ``accepted`` or ``blocked``."""
+        return {name: state for name, state in self._rows("publishers", 2)}  # noqa: C416  the rows are lists
 
     @cached_property
     def databases(self) -> dict[str, Answer]:
@@ -243,15 +341,23 @@ def queries(
     containers = shell.query("containers", *(["--prove"] if prove else []), seconds=140, max_output=50_000)
     sockets = [path for path, answer in before.databases.items() if answer.serves] if before else ["--all"]
     stopped = ["--also", *(name for name in names if name.endswith(".service"))] if test_stopped else []
+    since = [str(before.time)] if before and before.time else []
     return [
         probe_checks.profile_query(),
         shell.query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
-        shell.query("next_start", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=48_000),
-        shell.query("signs", seconds=30, max_output=18_000),
+        next_start_query(*(["--no-tests"] if read_only else stopped)),
+        shell.query("runtimes", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=14_100),
+        shell.query("signs", *since, seconds=100, max_output=28_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
         shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
+        shell.query("listeners", seconds=90, max_output=14_000),
         *([containers] if before is None or before.engine else []),
     ]
+
+
+def next_start_query(*arguments: str) -> Query:
+    """Return the query that finds out whether the services could start again; see ``next_start.sh``."""
+    return shell.query("next_start", *arguments, seconds=90, max_output=48_000)
 
 
 def parse(answers: Sequence[QueryResult]) -> Look:

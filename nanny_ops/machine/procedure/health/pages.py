@@ -1,7 +1,6 @@
 """Which pages of a target are fetched without any configuration, and whether an answer is worse than before.
 
-Asking must do no harm, since some servers count a stray request as a failed login or print it. So nothing but a plain
-``GET /`` is sent, and only to what is known to speak HTTP.
+Nothing but a plain ``GET`` is sent, and only to the ports that ``web_ports.py`` allows. ``fetching.py`` sends it.
 """
 
 import re
@@ -9,22 +8,17 @@ from dataclasses import dataclass
 from typing import Literal
 
 from nanny_ops.diagnosis.profile import NO_ANSWER, Item
+from nanny_ops.machine.procedure.health import web_ports
+from nanny_ops.machine.procedure.health.listeners import Site
 from nanny_ops.machine.procedure.health.look import Look
 
 #: Maximum number of pages, and seconds for each.
-MAX_PAGES, SECONDS = 12, 8
-#: Programs that serve HTTP on any port, and those that have other protocols too.
-WEB_SERVERS = frozenset(
-    {"nginx", "apache2", "httpd", "lighttpd", "caddy", "gunicorn", "uvicorn", "grafana", "prometheus", "vaultwarden"}
-)
-WEB_PORTS_OF = {"gitea": 3000, "forgejo": 3000, "jellyfin": 8096, "AdGuardHome": 3000}
-#: The ports that are assigned to HTTP, and programs that are put there to pass firewalls.
-HTTP_PORTS, TLS_PORTS = (80, 443, 8008, 8080), (443, 8443)
-NO_HTTP = re.compile(r"sshd|dropbear|openvpn|sslh.*|stunnel.*|turnserver|ocserv|xray|v2ray|socat|mosquitto|systemd")
+MAX_PAGES, SECONDS = 60, 8
+#: The ports on which a known web server is taken to speak HTTPS, until it has shown otherwise.
+TLS_PORTS = (443, 8443)
 #: Programs whose answers mostly come from other machines.
 PROXIES = frozenset({"haproxy", "traefik", "varnishd", "squid", "envoy", "docker-proxy"})
-_CADDY_ADMIN = 2019
-_SITE = re.compile(r"(?=.*[a-z])[a-z0-9]([a-z0-9.-]{0,200})", re.IGNORECASE)
+_SITE = re.compile(r"(?=.*[a-z])[a-z0-9]([a-z0-9._-]{0,200})", re.IGNORECASE)
 _FLAWS = {
     "empty": "an empty page",
     "error": "a page with a program's error",
@@ -45,13 +39,37 @@ class Page:
 
 
 def choose(look: Look) -> list[Page]:
-    """Return the pages to fetch: that of each web port, then those of the named sites."""
-    ports = [item for item in look.served.items if _speaks_http(item, streams="streams" in look.web)]
-    pages = [_page(port, "") for port in ports]
-    names = [name for name in look.sites if _SITE.fullmatch(name) and name != "localhost"]
-    servers = sorted((port for port in ports if port.program in WEB_SERVERS), key=lambda port: port.name != "tcp/443")
-    pages += [_page(port, name) for port in servers for name in names]
-    return pages[:MAX_PAGES]
+    """Return the pages to fetch: that of each web port, then one of each named site, then their other ports."""
+    ports = [port for port in web_ports.tcp_ports(look) if scheme_of(port, look)]
+    first = [page_at(port, scheme_of(port, look)) for port in ports]
+    further = []
+    for site in look.sites:
+        own = [_page_of_site(site, port, look) for port in ports if _has_site(port, site, look)]
+        own.sort(key=lambda page: (page.port.name != "tcp/443", page.port.name != "tcp/80"))
+        if site.is_alias:
+            further += own[:1]
+        else:
+            first += own[:1]
+            further += own[1:]
+    return list({page.url: page for page in first + further}.values())[:MAX_PAGES]
+
+
+def scheme_of(port: Item, look: Look) -> str:
+    """Return ``http`` or ``https`` for a port that is asked for pages; empty for any other."""
+    if look.schemes and port.name in look.schemes:
+        return look.schemes[port.name]
+    if not web_ports.is_known(port, look):
+        return ""
+    return "https" if int(port.name[4:]) in TLS_PORTS else "http"
+
+
+def page_at(port: Item, scheme: str, site: str = "", address: str = "") -> Page:
+    """Return the front page of a port, or of a site on it."""
+    number = int(port.name[4:])
+    address = address or local_address(port)
+    host = site or (f"[{address}]" if ":" in address else address)
+    is_usual = number == (443 if scheme == "https" else 80)
+    return Page(f"{scheme}://{host}/" if is_usual else f"{scheme}://{host}:{number}/", address, port, site)
 
 
 def local_address(port: Item) -> str:
@@ -82,6 +100,14 @@ def worsening(before: str, now: str) -> Literal["", "down", "unavailable", "doub
     return "doubtful" if status == was == "200" and (is_download or flaw not in ("", old_flaw)) else ""
 
 
+def has_lost_its_setup(url: str, before: Look, now: Look) -> bool:
+    """Return whether an application asks to be set up where it had a login or a real page before."""
+    if before.setup_pages is None or url in before.setup_pages or url not in (now.setup_pages or ()):
+        return False
+    status, _kind, flaw = _parts(before.pages.get(url, NO_ANSWER))
+    return status.startswith(("2", "3", "401")) and not flaw
+
+
 def describe(state: str) -> str:
     """Return the state of a page for a sentence."""
     status, kind, flaw = _parts(state)
@@ -96,18 +122,22 @@ def _parts(state: str) -> list[str]:
     return [*state.split(","), "", ""][:3]
 
 
-def _speaks_http(item: Item, *, streams: bool) -> bool:
-    if item.kind != "port" or not item.name.startswith("tcp/") or NO_HTTP.fullmatch(item.program):
+def _has_site(port: Item, site: Site, look: Look) -> bool:
+    """Return whether a site is, or may be, served on a port."""
+    if site.name == "localhost":  # only a handshake needs that name; without one, it is the default page
+        if not site.pid or scheme_of(port, look) != "https":
+            return False
+    elif site.name != look.address and not _SITE.fullmatch(site.name):
         return False
-    port = int(item.name[4:])
-    if port in HTTP_PORTS or port == WEB_PORTS_OF.get(item.program):
-        return bool(item.program)
-    is_other = (item.program == "nginx" and streams) or (item.program == "caddy" and port == _CADDY_ADMIN)
-    return item.program in WEB_SERVERS and not is_other
+    if not site.pid:
+        return port.program in web_ports.WEB_SERVERS
+    listener = web_ports.listener_of(port, look)
+    if listener is None or listener.pid != site.pid:
+        return False
+    return not site.ports or listener.inner_port in site.ports
 
 
-def _page(port: Item, site: str) -> Page:
-    number, address = int(port.name[4:]), local_address(port)
-    host = site or (f"[{address}]" if ":" in address else address)
-    scheme, usual = ("https", 443) if number in TLS_PORTS else ("http", 80)
-    return Page(f"{scheme}://{host}/" if number == usual else f"{scheme}://{host}:{number}/", address, port, site)
+def _page_of_site(site: Site, port: Item, look: Look) -> Page:
+    # A handshake cannot name an address, so a server chooses the certificate by the one that is called.
+    is_own_address = site.name == look.address and not port.on_loopback
+    return page_at(port, scheme_of(port, look), site.name, look.address if is_own_address else "")

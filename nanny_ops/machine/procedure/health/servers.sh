@@ -14,10 +14,30 @@ fi
 if grep -rqsiE '^[[:space:]]*ignoreself[[:space:]]*[=:][[:space:]]*(false|no|off|0)' /etc/fail2ban; then printf 'guard\tdistrusts_itself\n'; fi
 ip -4 -o address show scope global | awk 'NR == 1 { sub(/\/.*/, "", $4); print "address\t" $4 }'
 runs() { grep -qsx "$1" /proc/[0-9]*/comm; }
-zones() { awk -v program="$1" '{ sub(/\.$/, "", $1) } $1 != "" && $1 !~ /^(localhost|(0|127|255)\.in-addr\.arpa)$/ && ++count <= 20 { print "zone\t" program "\t" $1 }'; }
+zones() { awk -v program="$1" -v kind="${2:-zone}" '{ sub(/\.$/, "", $1) } $1 != "" && $1 !~ /^(localhost|(0|127|255)\.in-addr\.arpa)$/ && ++count <= 20 { print kind "\t" program "\t" $1 }'; }
+dnsmasq_knows_localhost() {
+    grep -qsE '^127\.[^#]*[[:space:]]localhost([[:space:]]|$)' /etc/hosts || return
+    ! {
+        grep -rhs '' /etc/dnsmasq.conf /etc/dnsmasq.d
+        grep -slx dnsmasq /proc/[0-9]*/comm | while read -r file; do tr '\0' '\n' <"${file%/*}/cmdline"; done
+    } | grep -qE '^[[:space:]]*((--)?no-hosts|-h$)'
+}
+# Only a client with a login could see that RabbitMQ blocks its publishers, and its own tools take seconds.
+if runs beam.smp && [ -d /var/log/rabbitmq ]; then
+    tail -q -c 1000000 /var/log/rabbitmq/*@*.log | awk '
+        /Starting RabbitMQ/ { split("", alarms) }
+        match($0, /[a-z]+ resource limit alarm (set|cleared)/) { split(substr($0, RSTART, RLENGTH), word, " "); alarms[word[1]] = word[5] }
+        END { state = "accepted"; for (kind in alarms) if (alarms[kind] == "set") state = "blocked"; print "publishers\trabbitmq-server.service\t" state }'
+fi
 if [ "${1:-}" = --all ]; then
-    # A secondary zone may be away for the sake of its primary.
-    if runs named; then timeout 10 named-checkconf -l | awk '$4 == "master" || $4 == "primary"' | zones named; fi
+    if runs named; then
+        listed=$(timeout 10 named-checkconf -l)
+        printf '%s\n' "$listed" | awk '$4 == "master" || $4 == "primary"' | zones named
+        printf '%s\n' "$listed" | awk '$4 == "slave" || $4 == "secondary"' | zones named secondary
+        # Debian 12 gives it a zone of that name, and Debian 13 does not.
+        printf 'no_localhost\tnamed\n'
+    fi
+    if runs dnsmasq && ! dnsmasq_knows_localhost; then printf 'no_localhost\tdnsmasq\n'; fi
     if runs pdns_server; then { timeout 10 pdnsutil list-all-zones native; timeout 10 pdnsutil list-all-zones primary; } | zones pdns_server; fi
     if runs knotd; then timeout 10 knotc zone-status +role | sed -n 's/^\[\(.*\)\] role: master.*/\1/p' | zones knotd; fi
     set -- /run/mysqld/mysqld.sock /var/lib/mysql/mysql.sock /run/postgresql/.s.PGSQL.*[0-9]

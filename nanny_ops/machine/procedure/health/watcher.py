@@ -8,12 +8,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.page_flaws import USER_AGENT
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure import probe_checks, target_network, target_query
+from nanny_ops.machine.procedure import probe_checks, target_query
 from nanny_ops.machine.procedure.health import baseline as health_baseline
-from nanny_ops.machine.procedure.health import carrying, dns_port, evidence, look, pages, result, shell
-from nanny_ops.machine.procedure.health.asking import caller, differences
+from nanny_ops.machine.procedure.health import carrying, dns_port, evidence, fetching, look, result, shell
+from nanny_ops.machine.procedure.health.asking import caller, coverage, differences
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
 from nanny_ops.machine.procedure.health.course import Course
@@ -22,7 +21,6 @@ from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
-from nanny_ops.machine.procedure.network_probe import Checked, NetworkCheck, excerpt
 from nanny_ops.machine.procedure.probe_checks import Health
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
@@ -30,7 +28,6 @@ from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import WATCH
 from nanny_ops.protocol.patch_report import MAX_STEPS, ServiceChange, Step, Watch
-from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.text import clock
 
 #: Seconds after the beginning of a patch within which the check after its reboot may start a service.
@@ -77,7 +74,8 @@ class Watcher:
             self._see_first(answers)
             return
         try:
-            seen = self._with_pages(look.parse(answers), judgement.course.before)
+            is_carried = self._baseline is not None and self._baseline.is_carried
+            seen = fetching.again(context, judgement.course, look.parse(answers), is_carried=is_carried)
             seen = replace(seen, answers=caller.again(context, judgement.course, seen))
         except (MachineError, StepFailed) as error:
             stopped = context.pve is not None and context.pve.left_in() == "stopped"
@@ -109,8 +107,8 @@ class Watcher:
 
     def _see_first(self, answers: Sequence[QueryResult]) -> None:
         try:
-            seen = look.parse(answers)
-            seen = replace(self._with_pages(seen, seen), answers=caller.first(self._context, seen))
+            seen = fetching.first(self._context, look.parse(answers))
+            seen = replace(seen, answers=caller.first(self._context, seen))
         except (MachineError, StepFailed) as error:
             self.health = None, str(error)
             return
@@ -167,43 +165,6 @@ class Watcher:
         boot_services = list(before.served.boot_services)
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
         context.remember(unreadable=differences.unrunnable(before), dns_addresses=dns_port.addresses(before.served))
-
-    def _with_pages(self, seen: Look, before: Look) -> Look:
-        """Return a look with the present state of the pages that the target had before the patch.
-
-        A page is fetched only if a web server still has its port, since another program may take the request ill.
-
-        Raises MachineError, StepFailed.
-        """
-        if self._baseline and self._baseline.is_carried:
-            # The control plane must choose neither the address nor the header Host, so both come from this look.
-            urls = {page.url for page in pages.choose(before)}
-            chosen = [page for page in pages.choose(seen) if page.url in urls]
-        else:
-            web_ports = {page.port.name for page in pages.choose(seen)}
-            chosen = [page for page in pages.choose(before) if page.port.name in web_ports]
-        answers = self._fetch(chosen)
-        found = [(item, answer.text) for answer in answers if (item := profile.parse_item(answer.page))]
-        states, texts = {item.name: item.state for item, _ in found}, {item.name: text for item, text in found}
-        return replace(seen, pages=states, texts=texts)
-
-    def _fetch(self, chosen: Sequence[pages.Page]) -> list[Checked]:
-        """Fetch pages from within the target's network; in a virtual machine only its own curl can do that."""
-        context = self._context
-        if context.job.vmid is None or context.job.guest != "qemu":
-            checks = [NetworkCheck(url=page.url, address=page.address, seconds=pages.SECONDS) for page in chosen]
-            return target_network.check(context, checks)
-        probes = [Probe(kind="http", url=page.url, timeout_seconds=pages.SECONDS) for page in chosen]
-        queries = []
-        for page, query in zip(chosen, map(probe_checks.build_query, probes), strict=True):
-            address = f"[{page.address}]" if ":" in page.address else page.address
-            more = ["--connect-to", f"::{address}:", "--user-agent", USER_AGENT]
-            queries.append(replace(query, argv=[query.argv[0], *more, *query.argv[1:]]))
-        found = []
-        for probe, answer in zip(probes, target_query.run_queries(context.target, queries), strict=True):
-            row = probe_checks.page_row(probe, answer.code, answer.output, with_flaw=True)
-            found.append(Checked("", row, excerpt(answer.output.partition("\r\n\r\n")[2])))
-        return found
 
     def _may_start(self, seen: Look) -> bool:
         """Return whether this watch may start services that are down.
@@ -263,9 +224,11 @@ class Watcher:
         reason = plain(judgement.reason)
         self.health = {"broken": (False, reason), "unknown": (None, reason)}.get(judgement.result, (True, ""))
         seconds, jobs = round(context.pace.tick() - judgement.began), judgement.jobs[:MAX_STEPS]
-        asked, unasked = differences.coverage(judgement.course.before, last) if last else ([], [])
         watch = Watch(result=judgement.result, reason=reason, seconds=seconds, jobs=jobs)
-        watch = replace(watch, asked=_names(asked), only_running=_names(unasked))
+        if last is not None:
+            covered = coverage.of(judgement.course.before)
+            watch = replace(watch, asked=_names(covered.asked), only_running=_names(covered.only_running))
+            watch = replace(watch, unasked_applications=_names(covered.unasked_applications))
         changes: list[ServiceChange] | None = [
             replace(result.to_record(change), text=plain(change.text)[:4096])
             for change in judgement.changes[:MAX_STEPS]

@@ -48,7 +48,7 @@ def test_a_port_takes_connections(port: int) -> None:
     ("status", "contains", "well"), [(200, "ell", True), (0, "", True), (404, "", False), (200, "bye", False)]
 )
 def test_check_page_matches_status_and_content(port: int, status: int, contains: str, well: bool) -> None:
-    problem, page, _ = network_probe.check_page(f"http://127.0.0.1:{port}/x", status, TIME_LIMIT, contains)
+    problem, page, *_ = network_probe.check_page(f"http://127.0.0.1:{port}/x", status, TIME_LIMIT, contains)
     assert (problem == "") == well
     assert page == f"page http://127.0.0.1:{port}/x 200,text/plain - -"
 
@@ -83,7 +83,7 @@ def test_main_prints_one_result_per_check(port: int, monkeypatch, capsys) -> Non
     assert network_probe.main() == 0
     said = network_probe.decode(capsys.readouterr().out.encode(), 2)
     assert said is not None
-    assert said[0] == ("", "", "")
+    assert said[0] == network_probe.Checked("")
     assert said[1].problem.startswith("http://127.0.0.1:1/")
     assert network_probe.decode(b'["one"]', 2) is None
     assert network_probe.decode(b"Traceback", 1) is None

@@ -1,19 +1,14 @@
-"""The findings about what servers and the admin's own checks answer now, and the list of what was proven."""
+"""The findings about what servers and the admin's own checks answer now."""
 
-import re
-from collections import defaultdict
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.machine.procedure.health import pages
-from nanny_ops.machine.procedure.health.finding import WRONG, Finding, Weight, loss, note, unknown
+from nanny_ops.machine.procedure.health.finding import RETRYING, WRONG, Finding, Weight, loss, note, unknown
 from nanny_ops.machine.procedure.health.look import Look
 
 #: The exit codes of monitoring plugins; any other says that a check could not run.
 OK, WARNING, CRITICAL = range(3)
 _STATES = {WARNING: "a warning", CRITICAL: "critical"}
-#: Parts of every system, which nobody expects in a list of services.
-_SYSTEM = re.compile(r"systemd-|dbus")
 
 
 def of_answers(before: Look, now: Look) -> Iterator[Finding]:
@@ -27,6 +22,16 @@ def of_answers(before: Look, now: Look) -> Iterator[Finding]:
             yield unknown(item, "can no longer be asked", WRONG)
         elif worse := present[name].worsening(old, now.time):
             yield loss(item, "changed", worse.predicate, "firm" if worse.is_firm else "weak", WRONG)
+
+
+def of_publishers(before: Look, now: Look) -> Iterator[Finding]:
+    """Yield the brokers that have come to block their publishers; the handshake succeeds all the same."""
+    for name, state in now.publishers.items():
+        if state == "blocked" and before.publishers.get(name) == "accepted":
+            item = Item("service", name, "")
+            yield loss(
+                item, "changed", "blocks all publishers, with an alarm on memory or disk space", "weak", RETRYING
+            )
 
 
 def of_plugins(before: Look, now: Look) -> Iterator[Finding]:
@@ -53,21 +58,3 @@ def unrunnable(look: Look) -> str:
     """Return a sentence for each check in ``checks.d`` that could not run."""
     faults = ((name, said) for name, (code, said) in look.plugins.items() if code not in (OK, *_STATES))
     return " ".join(f"Its check {name} cannot run: {said.rstrip('.')}." for name, said in faults)
-
-
-def coverage(before: Look, now: Look) -> tuple[list[str], list[str]]:
-    """Return the services that were asked before and after, each with how, and those that were only seen running."""
-    ways: dict[str, list[str]] = defaultdict(list)
-    for page in pages.choose(before):
-        if pages.serves(before.pages.get(page.url)) and page.url in now.pages:
-            ways[page.port.unit or page.port.program].append("HTTP")
-    for name, answer in before.all_answers.items():
-        if answer.serves and name in now.all_answers and now.all_answers[name].steps:
-            ways[answer.unit or name].append(answer.protocol.removesuffix("'s TLS"))
-    for name, container in before.containers.items():
-        if container.health == "healthy":
-            ways[name].append("its healthcheck")
-    asked = [f"{name} ({', '.join(sorted(set(how)))})" for name, how in ways.items()]
-    asked += [f"the check {name}" for name, (code, _) in before.plugins.items() if code in (OK, WARNING)]
-    running = [item.name for item in before.served.items if item.kind == "service" and item.state == "running"]
-    return sorted(asked), sorted(name for name in running if name not in ways and not _SYSTEM.match(name))

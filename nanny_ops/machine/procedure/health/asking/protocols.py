@@ -50,15 +50,34 @@ def _imap(name: str, command: str, *, offer: str = "") -> Step:
     return Step(name, f"a {command}\r\n", r"(?m)^a OK.*\n", r"(?m)^(a |\* BYE).*\n", offer, name == STARTS_TLS)
 
 
-def dns_step(name: str, domain: str, record_type: int, flags: str) -> Step:
-    """Return a query that asks for no recursion; ``flags`` is a pattern for the reply's header after its ID."""
+def dns_step(
+    name: str, domain: str, record_type: int, flags: str, *, record_class: int = 1, recursive: bool = False
+) -> Step:
+    """Return a query; ``flags`` is a pattern for the reply's header after its ID."""
     labels = "".join(chr(len(label)) + label for label in domain.split("."))
-    return Step(name, f"no\0\0\0\1\0\0\0\0\0\0{labels}\0\0{chr(record_type)}\0\1", rf"(?s)\Ano{flags}", r"(?s).")
+    query = f"no{chr(recursive)}\0\0\1\0\0\0\0\0\0{labels}\0\0{chr(record_type)}\0{chr(record_class)}"
+    return Step(name, query, rf"(?s)\Ano{flags}", r"(?s).")
 
 
-def zone_steps(zones: Sequence[str]) -> list[Step]:
+def zone_steps(zones: Sequence[str], verb: str = "serves") -> list[Step]:
     """Return the queries for the SOA records of zones; a good reply is authoritative, and has a record."""
-    return [dns_step(f"serves the zone {zone}", zone, 6, r"\x84[\x00\x80]\x00\x01\x00[^\x00]") for zone in zones]
+    return [dns_step(f"{verb} the zone {zone}", zone, 6, r"\x84[\x00\x80]\x00\x01\x00[^\x00]") for zone in zones]
+
+
+def resolver_steps(program: str, *, has_localhost: bool) -> list[Step]:
+    """Return the queries for a DNS server without a zone of its own; none of them makes it ask another machine."""
+    # From 5.2 on, PowerDNS Recursor refuses a query that asks for no recursion. It has localhost built in.
+    recursive = program.startswith(("pdns_recursor", "pdns-recursor"))
+    answers = dns_step("answers", "localhost", 1, "", recursive=recursive)
+    resolves = dns_step("resolves localhost", "localhost", 1, r".[\x00\x20\x80\xa0]", recursive=recursive)
+    if program.startswith("dnsmasq"):
+        # It passes on each name that it does not know, with or without recursion, but none of the class CHAOS.
+        answers = dns_step("answers", "version.bind", 16, "", record_class=3)
+        return [answers, resolves] if has_localhost else [answers]
+    if not has_localhost:
+        # Any status but REFUSED shows that this client may use the cache.
+        return [answers, dns_step("accepts queries", "invalid", 1, r".[^\x05\x25\x85\xa5]")]
+    return [answers, resolves]
 
 
 def _dns_status(said: str) -> str:
@@ -95,8 +114,7 @@ DNS = Protocol(
     "DNS",
     r"named|bind9|unbound|dnsmasq|pihole-FTL|AdGuardHome|pdns_server|pdns_recursor|nsd.*|knotd|kresd|blocky",
     (53,),
-    # Resolvers answer for this name by themselves.
-    (dns_step("answers", "localhost", 1, ""), dns_step("resolves localhost", "localhost", 1, r".[\x00\x20\x80\xa0]")),
+    (),  # they depend on the server; see zone_steps and resolver_steps
     is_udp=True,
     limits_sources=True,
     counted_by="guard",

@@ -7,7 +7,15 @@ from dataclasses import dataclass, replace
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import pages
 from nanny_ops.machine.procedure.health.asking.client import Exchange, Step
-from nanny_ops.machine.procedure.health.asking.protocols import DNS, KNOCK, PROTOCOLS, TLS, Protocol, zone_steps
+from nanny_ops.machine.procedure.health.asking.protocols import (
+    DNS,
+    KNOCK,
+    PROTOCOLS,
+    TLS,
+    Protocol,
+    resolver_steps,
+    zone_steps,
+)
 from nanny_ops.machine.procedure.health.look import Look
 
 #: Maximum number of questions in a look, and of zones that a DNS server is asked for.
@@ -42,14 +50,23 @@ class Question:
         protocol, number = self.protocol, int(self.port.name[4:])
         is_tls = protocol is TLS or number in protocol.tls_ports
         steps = [step for step in protocol.steps if not (is_tls and step.starts_tls)]
-        if protocol is DNS and (zones := self._zones(before)):
-            # A server for its own zones may refuse any other name, which its guard counts.
-            steps = [zones[0]._replace(name=steps[0].name, good=steps[0].good), *zones]
+        if protocol is DNS:
+            steps = self._dns_steps(before)
         return Exchange(self.address, number, steps, protocol.goodbye, protocol.is_udp, is_tls, self.site)
 
-    def _zones(self, before: Look) -> list[Step]:
-        names = [zone for program, zone in before.zones if self.port.program.startswith(program)]
-        return zone_steps([zone for zone in names if _ZONE.fullmatch(zone)][:MAX_ZONES])
+    def _dns_steps(self, before: Look) -> list[Step]:
+        program = self.unit if self.port.program == "systemd" else self.port.program
+        zones = zone_steps(self._own(before.zones))
+        # A secondary zone may be away for the sake of its primary, so its step is no firm evidence.
+        zones = zones or zone_steps(self._own(before.secondary_zones), "has a copy of")
+        if not zones:
+            return resolver_steps(program, has_localhost=program not in before.without_localhost)
+        # A server for its own zones may refuse any other name, which its guard counts.
+        return [zones[0]._replace(name="answers", good=r"\Ano"), *zones]
+
+    def _own(self, zones: list[tuple[str, str]]) -> list[str]:
+        names = [zone for program, zone in zones if self.port.program.startswith(program)]
+        return [zone for zone in names if _ZONE.fullmatch(zone)][:MAX_ZONES]
 
 
 def choose(look: Look) -> list[Question]:

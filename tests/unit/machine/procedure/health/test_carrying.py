@@ -16,6 +16,7 @@ from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.network_probe import Checked
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.before_patch import MAX_BASELINE
 from nanny_ops.protocol.logic import health
@@ -201,7 +202,7 @@ def test_a_page_is_fetched_only_as_the_guest_has_it_now(tmp_path: Path, monkeypa
 
     def fetch(_context: object, checks: Sequence[object]) -> list[object]:
         fetched.update((check.url, check.address) for check in checks)
-        return []
+        return [Checked("") for _check in checks]
 
     monkeypatch.setattr(target_network, "check", fetch)
     Node(tmp_path, web("0.0.0.0", "shop.test")).check(packed_with(web("127.0.0.9", "shop.test", "other.test")))

@@ -139,4 +139,12 @@ def test_a_target_without_docker_is_asked_in_one_call_and_only_once() -> None:
     first, later = looks.queries(None), looks.queries(look(engine="", gone=True), prove=True)
     assert sum(len(word) + 1 for query in first for word in query.argv) <= MAX_ARGUMENTS
     assert sum(query.max_output for query in first) <= target_query.MAX_RESULTS
-    assert [query.argv[3] for query in later[1:]] == ["units", "next_start", "signs", "servers", "plugins"]
+    assert [query.argv[3] for query in later[1:]] == [
+        "units",
+        "next_start",
+        "runtimes",
+        "signs",
+        "servers",
+        "plugins",
+        "listeners",
+    ]

@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.machine.procedure.health import certificate
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
-from nanny_ops.machine.procedure.health.asking import differences, questions
+from nanny_ops.machine.procedure.health.asking import coverage, questions
 from nanny_ops.machine.procedure.health.certificate import Certificate
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
@@ -234,9 +234,9 @@ def test_a_port_with_a_client_gets_no_connection() -> None:
 
 def test_a_service_that_refused_before_counts_as_only_seen_running() -> None:
     serving = server(steps={"greets": GOOD}, rows=["plugin\tshop\t0\t"])
-    assert differences.coverage(serving, serving) == (["app.service (SMTP)", "the check shop"], [])
+    assert coverage.of(serving) == (["app.service (SMTP)", "the check shop"], [], [])
     refusing = server(steps={"greets": Outcome("it refuses")})
-    assert differences.coverage(refusing, refusing) == ([], ["app.service"])
+    assert coverage.of(refusing) == ([], ["app.service"], ["app.service"])
 
 
 def test_a_server_that_may_limit_its_sources_is_asked_at_the_targets_own_address_too() -> None:
