@@ -30,9 +30,11 @@ class FleetOverview:
     #: Agents, and how many of them are healthy.
     agents: int
     healthy_agents: int
-    #: Guests by their status, and by their updates: security, pending, up_to_date or unknown.
+    #: Guests by their status, and by their updates: security, pending, up_to_date, left_alone or unknown.
     guests: dict[str, int]
     updates: dict[str, int]
     #: The orders of the last 24 hours by their status.
     orders: dict[str, int]
     next_runs: list[NextRun]
+    #: The guests that nanny-ops leaves alone, with what keeps them current, as one line.
+    left_alone: str = ""

@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -86,6 +87,8 @@ class Skipped:
     node: str
     why: SkipReason
     reason: str
+    #: What keeps a guest current that nanny-ops leaves alone; such a guest needs no attention.
+    kept_by: KeptBy = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -76,6 +76,8 @@ class Overview:
     holds: ChosenHolds
     #: By the id of an order above: the rollout that it has halted, and whether the schedule goes on by itself.
     halts: dict[str, tuple[Rollout, bool]]
+    #: The ids of the guests that the admin has excluded from their schedules.
+    excluded: set[str]
 
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
@@ -113,6 +115,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
         holds=ChosenHolds(tx, person.teams, settings, now, excluded),
         halts=halts,
+        excluded=excluded,
     )
 
 

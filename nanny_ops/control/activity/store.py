@@ -81,6 +81,7 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )
     failed = failed.where(operations.c.request["clone_only"].as_boolean().is_(None))  # the failed patch says it
+    failed = failed.where(operations.c.verdict["level"].as_string().is_distinct_from("skipped"))  # an appliance
     chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated & ~_is_told_by_its_orders()
     chosen &= ~_has_later_attempt() & ~caveat_store.has_passed_in_rollout()
     rows = tx.connection.execute(

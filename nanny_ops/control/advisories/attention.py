@@ -9,6 +9,7 @@ from nanny_ops.control.advisories.store import exposure_store, feed_store
 from nanny_ops.control.advisories.store.exposure_store import TotalFilter
 from nanny_ops.control.advisories.store.history_store import Overdue
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.settings import Settings
 
 #: CVEs that are named.
@@ -32,4 +33,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> CveAttent
     rows, count = exposure_store.page(tx, person.teams, TotalFilter(exploited=True), totals.CRITICAL, MAX_NAMED, 0)
     targets = exposure_store.count_targets(tx, person.teams)
     unknown = targets.get("unknown", 0) + targets.get("not_covered", 0)
+    if unknown:  # no check or feed would tell the CVEs of a guest that is left alone
+        matched = exposure_store.targets(tx, person.teams, brief=True).values()
+        unknown -= len(left_alone.of_guests(tx, [row.id for row in matched if row.coverage != "covered"]))
     return CveAttention(deadline.overdue(tx, person, settings, now), [row.cve for row in rows], count, unknown)

@@ -48,14 +48,19 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
     machines = [item for item in view.targets if item.status != "template"]
     guests, hosts = [item for item in machines if item.vmid], [item for item in machines if item.is_node]
     storages, easing = _storages(view) if hosts else ({}, set())
+    # These guests are nobody's to patch, so findings about their patches end.
+    left_alone = {item: "" for item in guests if view.upkeep[item].left_alone}
+    excluded = schedule_cover.excluded(view.tx, team_id)
+    unpatched = left_alone | {item: "" for item in guests if item.id in excluded}
+    unreadable = {item: view.upkeep[item].kept.unreadable for item in machines if item in view.upkeep}
     found: dict[FindingKind, Details] = {
         "backup_failed": _failed_backups(view, team_id, guests, hosts),
         "storage_filling": storages,
         "certificate": _certificates(view, hosts) if hosts else {},
-        "no_health_check": {item: view.upkeep[item].kept.unreadable for item in machines if item in view.upkeep},
+        "no_health_check": unreadable | unpatched,
         "no_backup": _missing_backups(view, guests) if guests else {},
-        "end_of_life": _releases(view, machines) if machines else {},
-        "no_schedule": _unscheduled(view, team_id, guests),
+        "end_of_life": {**_releases(view, machines), **left_alone} if machines else {},
+        "no_schedule": {**_unscheduled(view, team_id, guests), **unpatched},
         "old_snapshot": {guest: _old_snapshots(view, guest) for guest in guests},
     }
     for kind, details in found.items():
@@ -211,7 +216,7 @@ def _unscheduled(view: FleetView, team_id: str, guests: list[Target]) -> Details
         system = (guest.body.get("guest_agent") or {}).get("os_id")
         if (guest.scope, guest.order_target) in cover.scheduled:
             return ""
-        can_be_patched = guest.is_up and (guest.kind == "lxc" or (system and system != "mswindows"))
+        can_be_patched = guest.is_up and (guest.kind == "lxc" or system)
         if not can_be_patched:
             return None
         if name := cover.paused.get((guest.scope, guest.order_target)):

@@ -16,7 +16,7 @@ from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.support.validators import tags
 
 UNKNOWN = "unknown"
-Updates = Literal["", "security", "pending", "up_to_date", "unknown", "reboot"]
+Updates = Literal["", "security", "pending", "up_to_date", "left_alone", "unknown", "reboot"]
 _NOT_READ = Assessment(Upkeep(scope="", target="", team_id=""), patch_status.NONE_PENDING, "unknown", "")
 
 
@@ -144,6 +144,8 @@ def care_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, Care]:
 
 def updates_of(found: Assessment) -> Updates:
     """Return the patch status of a guest or host as one keyword."""
+    if found.left_alone:
+        return "left_alone"
     return "security" if found.state == "pending" and found.waits.security else found.state
 
 

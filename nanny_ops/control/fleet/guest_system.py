@@ -1,11 +1,15 @@
 """The operating system of a guest, or why it is unknown: for virtual machines only the guest agent reports it."""
 
 import re
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_status
 from nanny_ops.control.fleet.store import fact_store
+from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.protocol.pve.guest import agent_lacks
 
 #: Section of a report with data of guest agents.
@@ -13,14 +17,28 @@ SECTION = "guest.agent"
 _PATH = re.compile(r"/vms/\d+")
 
 
-def system_names(guest: Guest) -> list[str]:
+def system_names(evidence: Evidence) -> list[str]:
     """Return names of a guest's system, most specific first; a virtual machine without a type is ``other``."""
-    if guest.kind == "lxc":
-        return [guest.ostype] if guest.ostype else []
-    guest_agent = guest.body.get("guest_agent") or {}
-    identity, version = guest_agent.get("os_id", ""), guest_agent.get("os_version", "")
+    if evidence.kind == "lxc":
+        return with_checked([evidence.ostype] if evidence.ostype else [], evidence.checked)
+    guest_agent = evidence.reported.get("guest_agent") or {}
+    identity, version = guest_agent.get("os_id", "").lower(), guest_agent.get("os_version", "")
     found = f"{identity}:{version}" if identity and version else identity
-    return [*([found] if found else []), guest.ostype or "other"]
+    return with_checked([*([found] if found else []), evidence.ostype or "other"], evidence.checked)
+
+
+def with_checked(reported: Sequence[str], checked: Mapping[str, Any]) -> list[str]:
+    """Return the system and version that a check has found, followed by the names that are ``reported``.
+
+    Proxmox VE calls all RHEL derivatives ``centos`` and reports no version for containers; an agent's host has none
+    either. If the VMID was reused by a guest that reports another system, the old check is ignored.
+    """
+    system = checked.get("system") or {}
+    if not system.get("id"):
+        return list(reported)
+    if named(reported) and script_for([system["id"]])[0] != script_for(reported)[0]:
+        return list(reported)
+    return [f"{system['id']}:{system.get('version', '')}", *reported]
 
 
 def unknown_reason(tx: Tx, guest: Guest) -> str:
@@ -38,15 +56,13 @@ def reason(line: fact_store.Fact, guest: Guest) -> str:
 
 
 def _reason(tx: Tx, guest: Guest) -> str:
-    line, guest_agent = _line(tx, guest), guest.body.get("guest_agent") or {}
+    line = _line(tx, guest)
     if guest.status == guest_status.UNKNOWN:
         return guest_status.without_status(guest.node)
     if guest.status != "running":
         return "Its guest agent reports it while the machine runs; start the machine first."
     if line is not None and line.state == "forbidden":
         return agent_lacks(line.privilege, guest.vmid)
-    if guest_agent.get("reason"):
-        return str(guest_agent["reason"])
     return "Its guest agent is queried every few minutes; try again later."
 
 

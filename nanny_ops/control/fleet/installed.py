@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any, TypeVar
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import package_set_store, patch_status_store
+from nanny_ops.control.fleet.store import evidence_store, package_set_store, patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic.package_list import plain
@@ -75,9 +75,11 @@ def body(set_id: str, now: datetime, **more: Any) -> dict[str, Any]:
 
 
 def forget(tx: Tx, scope: str, target: str) -> None:
-    """Drop the packages of a destroyed guest: Proxmox VE gives its VMID to the next new one, which needs a check."""
-    if (kept := patch_status_store.find(tx, scope, target)) and kept.body.get(KEY):
-        patch_status_store.put(tx, replace(kept, body={**kept.body, KEY: None, CHECK_DUE: True}))
+    """Drop the packages and the system of a destroyed guest: Proxmox VE gives its VMID to the next new one."""
+    kept = patch_status_store.find(tx, scope, target)
+    if kept is not None and any(kept.body.get(key) for key in (KEY, *evidence_store.CHECKED)):
+        body = {key: value for key, value in kept.body.items() if key not in evidence_store.CHECKED}
+        patch_status_store.put(tx, replace(kept, body={**body, KEY: None, CHECK_DUE: True}))
 
 
 def known_digest(kept: Upkeep | None) -> str:

@@ -20,7 +20,7 @@ from nanny_ops.control.fleet import left_alone, old_qemu
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.left_alone import LeftAlone
 from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
-from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key, target_key
+from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.patch_report import System
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional

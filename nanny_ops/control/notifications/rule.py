@@ -58,6 +58,8 @@ def severity(record: Record) -> Severity:
     if kind.startswith("finding."):
         return "warning" if kind == "finding.opened" else "success"
     if kind.endswith(".ended"):
+        if kind == "patch.ended" and record["detail"].get("verdict") == "skipped":  # as for an appliance
+            return "info"
         return (
             _of_success(record["detail"]) if outcome in GOOD else "info" if outcome == Outcome.CANCELLED else "failure"
         )

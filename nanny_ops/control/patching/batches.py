@@ -254,7 +254,7 @@ def _orders(
         try:
             draft = order_service.draft(tx, person, "patch", target.agent, request, now)
         except NoScriptForTarget as error:
-            refused.append(selection.skipped(target, "no_script", error.message))
+            refused.append(selection.without_script(target, error))
         except (Conflict, ValidationFailed) as error:
             refused.append(selection.skipped(target, "refused", error.message))
         else:

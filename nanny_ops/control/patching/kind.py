@@ -24,6 +24,7 @@ from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, Verb, waiting_for
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import (
@@ -186,7 +187,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         report = None if body is None else _current(tx, order, patch_report.restored(body))
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
         advice = next_steps.advice(tx, order, patch_verdict.of(order))
-        found = replace(found, explanation=explanation.of(tx, order))
+        found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
@@ -336,6 +337,13 @@ def _current(tx: Tx, order: StoredOrder, report: PatchReport) -> PatchReport:
     row = snapshot_store.named(tx, status_update.place(tx, order)[0], order.vmid, shield.kind, shield.name)
     gone = row is not None and row.state not in snapshot_store.EXISTING_STATES
     return replace(report, protection=replace(shield, removed_since=True)) if gone else report
+
+
+def _was_rebooted(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether a later order has rebooted the target of a patch."""
+    same = {"agent_id": order.agent_id, "target": order.target, "outcome": Outcome.OK.value}
+    newest, _total = order_store.page(tx, "reboot", [order.team_id], 1, 0, **same)
+    return any(reboot.created_at >= (order.finished_at or order.updated_at) for reboot in newest)
 
 
 def check_arguments(request: PatchTerms) -> None:

@@ -24,7 +24,7 @@ from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import REPOSITORY_MISSING, PatchReport
+from nanny_ops.protocol.patch_report import NEXT_BOOT, REPOSITORY_MISSING, PatchReport
 from nanny_ops.protocol.text.clock import stamp
 
 #: Keys of a report that are stored.
@@ -45,6 +45,8 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     left = package.describe_left(tx, order.agent_id, order.target, report)
     body = {**before.body, **_report_fields(report), "not_installed": left}
     body.pop(CHECK_DUE, None)
+    if report is not None and (report.cautions_of(NEXT_BOOT) or NEXT_BOOT in body):
+        body[NEXT_BOOT] = "" if report.rolled_back else report.caution_text(NEXT_BOOT)[:1000]
     is_named = bool(order.request_as(PatchSpec).script_id)
     body = left_alone.after_order(body, report, is_named=is_named, is_complete=is_complete)
     if report is not None and report.release_upgrade is not None:

@@ -59,6 +59,8 @@ _BY_OUTCOME: dict[str | None, Result] = {
 _WITHOUT_PATCH = {"pending": Result.NOT_STARTED, "missed": Result.LEFT_OUT, "skipped": Result.SKIPPED}
 #: Reasons for which a selection leaves a target out as intended.
 _INTENDED = frozenset({"excluded", "stopped", "template", "gone"})
+#: The verdict of a target that a plan has left out, by its result.
+_CODES = {Result.SKIPPED: "skipped", Result.REFUSED: "refused", Result.LEFT_OUT: "left_out"}
 
 
 @dataclass
@@ -102,11 +104,13 @@ def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[Repo
 
 
 def intended(tx: Tx, subject: Subject) -> dict[tuple[str, str], str]:
-    """Return why a rollout's selection has left targets out as intended, by target and name."""
+    """Return why a plan has left targets out as intended, or what keeps them current, by target and name."""
     if subject.parent is None or subject.parent.kind != "rollout":
         return {}
     left_out = rollout_store.get_plan(tx, subject.parent.id)[1]
-    return {(item["target"], item["name"]): item["why"] for item in left_out if item["why"] in _INTENDED}
+    return {
+        (item["target"], item["name"]): item.get("kept_by") or item["why"] for item in left_out if _is_intended(item)
+    }
 
 
 def packages(changes: Sequence[Change]) -> tuple[list[str], list[str], list[str]]:
@@ -147,21 +151,27 @@ def _left_out(tx: Tx, subject: Subject, known: set[tuple[str, str]]) -> list[Rep
         ReportTarget(
             **{name: item[name] for name in ("name", "target", "node")},
             reason="It is not running." if item["why"] == "stopped" else item["reason"],
-            result=_result_of_left_out(item["why"]).value,
-            verdict=_of_left_out(item["why"], item["reason"]),
+            result=_result_of_left_out(item).value,
+            verdict=_of_left_out(item),
         )
         for item in rollout_store.get_plan(tx, subject.parent.id)[1]
         if item["why"] != "template" and (item["target"], item["name"]) not in known
     ]
 
 
-def _result_of_left_out(why: str) -> Result:
-    return Result.SKIPPED if why in _INTENDED else Result.REFUSED if why == "refused" else Result.LEFT_OUT
+def _is_intended(item: Mapping[str, str]) -> bool:
+    """Return whether a plan has left a target out as intended; ``item`` is a stored ``Skipped``."""
+    return item["why"] in _INTENDED or bool(item.get("kept_by"))
 
 
-def _of_left_out(why: str, reason: str) -> TargetVerdict:
-    code = "skipped" if why in _INTENDED else "refused" if why == "refused" else "left_out"
-    found = VerdictReason(code=code, detail=reason)
+def _result_of_left_out(item: Mapping[str, str]) -> Result:
+    if _is_intended(item):
+        return Result.SKIPPED
+    return Result.REFUSED if item["why"] == "refused" else Result.LEFT_OUT
+
+
+def _of_left_out(item: Mapping[str, str]) -> TargetVerdict:
+    found = VerdictReason(code=_CODES[_result_of_left_out(item)], detail=item["reason"])
     return TargetVerdict(level=found.entry.level, reasons=[found])
 
 
@@ -231,6 +241,8 @@ def _result(facts: _Facts, *, changed: bool) -> Result:
     if patch is None and facts.step == "patch":
         failed = _BY_OUTCOME.get(facts.outcome, Result.FAILED if state == "failed" else Result.LEFT_OUT)
         return failed if state in {"failed", "missed"} else Result.SKIPPED if state == "skipped" else Result.NOT_STARTED
+    if facts.verdict is not None and facts.verdict.reason("kernel_withheld"):
+        return Result.LEFT_OUT
     if state == "failed":
         return Result.ROLLED_BACK if facts.outcome == Outcome.ROLLED_BACK else Result.FAILED_LATER
     if state == "missed" or (state == "skipped" and facts.step == "reboot"):

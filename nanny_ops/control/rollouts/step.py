@@ -103,6 +103,8 @@ def _advance_ring(run: Run) -> datetime | None:
         rollout_target.give_up_broken(run, "Its ring was skipped.")
         rollout_verdict.skip_pending(run.tx, run.request, run.order.id, run.progress.ring, "Its ring was skipped.")
     fleet = _fleet(run)
+    if idle_canary.replace_appliances(run, fleet):
+        return run.now
     ready = _ready(run, fleet)
     if _halt_if_failed(run):
         return None

@@ -159,7 +159,10 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
         try:
             next_order.place(run, target, machine, latest)
         except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
-            transition.give_up(run, target, Outcome.REFUSED, error.message)
+            if target.step == "patch" and error.details.get("kept_by"):  # it has become known since the plan
+                transition.end(run, target, "skipped", None, error.message)
+            else:
+                transition.give_up(run, target, Outcome.REFUSED, error.message)
         else:
             fleet.reserve(target.place, target.step)
 

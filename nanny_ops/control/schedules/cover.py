@@ -51,7 +51,7 @@ def excluded(tx: Tx, team_id: str) -> set[str]:
 
 
 def resolve_findings(tx: Tx, team_id: str, now: datetime) -> None:
-    """Resolve the finding "In no schedule" of the guests that are in one now."""
+    """Resolve the finding "In no schedule" of the guests that are in one now, or excluded from one."""
     scheduled = of_team(tx, team_id, now).scheduled
     covered = {one.guest.id for one in selection.all_candidates(tx, team_id) if one.guest and one.place in scheduled}
-    tracking.resolve(tx, team_id, "no_schedule", covered, now)
+    tracking.resolve(tx, team_id, "no_schedule", covered | excluded(tx, team_id), now)

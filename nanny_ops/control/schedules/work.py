@@ -80,7 +80,8 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     if held or schedule.definition.select.updates:
         chosen = schedule_terms.choose(tx, schedule, can_wait=True)
         rest = {target.place for target in chosen.targets} - held
-        if not rest and (held or not any(item.why.startswith("unknown") for item in chosen.skipped)):
+        has_unknown = any(item.why.startswith("unknown") and not item.kept_by for item in chosen.skipped)
+        if not rest and (held or not has_unknown):
             return Started("open", "", note or "No target has such updates.")
     try:
         if schedule.definition.maintenance:

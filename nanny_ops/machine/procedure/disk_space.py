@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from nanny_ops.errors import ProgramMissing
+from nanny_ops.machine.procedure import appliance
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.target import Lxc
@@ -26,13 +27,15 @@ SECONDS = 30
 STORAGE_FREE = "/run/nanny-ops-storage-free"
 #: Reads everything in one call, since each call into a container takes almost a second: blocks, inodes, mounts, and
 #: whether a package manager's hook remounts read-only file systems, or a tool replaces the whole root. It also
-#: tells whether Docker runs, which spares other guests the call of an image update.
+#: tells whether the target is an appliance, and whether Docker runs, which spares further calls.
 QUERY = f"""rm -f {STORAGE_FREE}
 df -Pk "$@"
 echo '== inodes'; df -Pi "$@"
 echo '== mounts'; cat /proc/self/mounts
 echo '== remount'; grep -rlsi remount /etc/apt /etc/pacman.d/hooks /etc/dnf /etc/yum
 ls -d /run/ostree-booted /usr/sbin/transactional-update
+echo '== appliance'
+{appliance.QUERY}
 echo '== docker'; grep -lsx dockerd /proc/[0-9]*/comm
 """
 
@@ -54,6 +57,7 @@ def check_space(context: JobContext) -> str:
         raise Skip("A dry run needs no disk space.")
     places = PLACES if isinstance(context.target, Lxc) else PLACES + BOOT
     sections = _split_sections(_run(context, ["sh", "-c", QUERY, "sh", *places]))
+    appliance.refuse(context, sections.get("appliance", ""))  # first, since its root may be read-only or full
     if context.job.images is not None and "docker" in sections:
         context.remember(has_docker=bool(sections["docker"].strip()))
     # Query separately what is missing in the output.

@@ -15,7 +15,7 @@ A step that knows better names the end itself, by ``StepFailed(..., end=...)`` o
 """
 
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.procedure import probe, rollback, sight
+from nanny_ops.machine.procedure import appliance, probe, rollback, sight
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, packages_or_none
@@ -39,6 +39,8 @@ _AFTER_ROLLBACK = (
 
 def without_change(context: JobContext, run_result: RunResult) -> StepEnd | None:
     """Return the end of a job that has certainly changed nothing; None if its script may have changed something."""
+    if appliance.was_refused_by_script(context, run_result):
+        return StepEnd.APPLIANCE
     if context.journal.facts.script_begun and not context.job.dry_run:
         return said_by_script(run_result)
     for end in (run_result.end, step_end.named(context.journal.facts.end), said_by_script(run_result)):

@@ -22,6 +22,8 @@ _LXC = frozenset({*_LXC_TEXTS, *_BOTH, "swap", "unprivileged"})
 _QEMU = frozenset({*_QEMU_TEXTS, *_BOTH, "name", "sockets", "bootdisk", "nameserver"})
 #: Keys of network devices, which are needed to match addresses.
 _CARD = re.compile(r"(net|ipconfig)\d+")
+#: The entry points of a container that boots a whole system; Proxmox VE's default is /sbin/init.
+_INIT = re.compile(r"(/usr)?/(sbin/(openrc-)?init|lib/systemd/systemd)")
 #: Maximum length of a description.
 _DESCRIPTION = 16_384
 
@@ -57,7 +59,10 @@ def cluster_id(certificates: Sequence[Entry]) -> str:
 def relevant(kind: str, config: Entry) -> dict[str, Any]:
     """Return the known keys of a guest's configuration; others may contain secrets."""
     words, device = (_LXC, _MOUNT_POINT) if kind == "lxc" else (_QEMU, _DEVICE)
-    return {k: v for k, v in config.items() if k in words or device.fullmatch(k) or _CARD.fullmatch(k)}
+    known = {k: v for k, v in config.items() if k in words or device.fullmatch(k) or _CARD.fullmatch(k)}
+    if kind == "lxc" and (command := str(config.get("entrypoint") or "").split()):
+        known["entrypoint"] = command[0]  # its arguments may contain secrets
+    return known
 
 
 def cluster_body(entry: Entry, identity: str, vmids: list[int] | None) -> dict[str, Any]:
@@ -107,6 +112,7 @@ def lxc_body(resource: Entry, config: Entry | None) -> dict[str, Any]:
         "swap_mb": _number(config.get("swap"), None),
         "unprivileged": bool(_number(config.get("unprivileged"), 0)),
         "protection": bool(_number(config.get("protection"), 0)),
+        "has_entrypoint": bool(config.get("entrypoint")) and not _INIT.fullmatch(str(config["entrypoint"])),
     }
 
 

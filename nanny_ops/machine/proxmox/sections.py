@@ -14,6 +14,7 @@ from typing import Any
 from nanny_ops.errors import GuestAgentForbids, GuestAgentOff, GuestAgentSilent, GuestStopped, ProxmoxError
 from nanny_ops.machine.proxmox import cluster, guest, node, usage, zfs
 from nanny_ops.machine.proxmox.permissions import Permissions
+from nanny_ops.protocol.pve.guest import is_agent_enabled
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.pve_access import privilege_names
 from nanny_ops.protocol.pve.thin_pool import pool_name
@@ -27,7 +28,6 @@ ABSENT = re.compile(
 #: Seconds after a VM's start during which its guest agent may not be running yet.
 STARTING = 600
 _NOT_YET = "The system of VM {} is unknown: it started {:.0f} s ago, and its guest agent does not respond yet."
-_AGENT_ON = re.compile(r"(?:enabled=)?1\b|.*\benabled=1\b")
 
 #: ``get(path, **parameters)``; raises ProxmoxError.
 Get = Callable[..., Any]
@@ -156,7 +156,7 @@ def _interfaces(get: Get, subject: Subject) -> dict[str, Any]:
 
 def _agent(get: Get, subject: Subject) -> dict[str, Any]:
     """Read system, host name, file systems and addresses from a VM's guest agent; stop at the first failure."""
-    if not _AGENT_ON.match(str(subject.conf.get("agent") or "")):
+    if not is_agent_enabled(str(subject.conf.get("agent") or "")):
         return {"guest_agent": guest.agent_off("The guest agent is not enabled in this VM's options.")}
     try:
         osinfo = get(f"{subject.path}/agent/get-osinfo")["result"]

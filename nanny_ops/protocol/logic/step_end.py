@@ -41,8 +41,14 @@ class StepEnd(StrEnum):
     PACKAGES_LOCKED = "packages_locked"
     #: The job was killed before its script began, as by a restart of the node.
     CUT_SHORT = "cut_short"
+    #: The next boot would lack a module, its initramfs or its entry in the boot loader, so the reboot was left out.
+    NEXT_BOOT_UNSAFE = "next_boot_unsafe"
+    #: That could not be checked, as when the guest agent is silent, so the reboot was left out.
+    NEXT_BOOT_UNREAD = "next_boot_unread"
     #: There was no update to install.
     NOTHING_TO_DO = "nothing_to_do"
+    #: The guest has turned out to be an appliance, which its package manager does not keep current.
+    APPLIANCE = "appliance"
     #: Any other failure before the first change, such as that of a pre hook, of a rehearsal or of a dry run.
     FAILED_UNCHANGED = "failed_unchanged"
 
@@ -143,7 +149,10 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.NO_WAY_BACK: Row(Change.NOTHING, Next.MISS),
     StepEnd.PACKAGES_LOCKED: Row(Change.NOTHING, Next.RETRY),
     StepEnd.CUT_SHORT: Row(Change.NOTHING, Next.RETRY),
+    StepEnd.NEXT_BOOT_UNSAFE: Row(Change.NOTHING, Next.MISS),
+    StepEnd.NEXT_BOOT_UNREAD: Row(Change.NOTHING, Next.RETRY),
     StepEnd.NOTHING_TO_DO: Row(Change.NOTHING, Next.GO_ON),
+    StepEnd.APPLIANCE: Row(Change.NOTHING, Next.SKIP),
     # This one needs no snapshot either, but waiting does not mend it, and it may speak against the updates.
     StepEnd.FAILED_UNCHANGED: Row(Change.NOTHING, Next.FAIL),
     # Only firm evidence rolls back, since a rollback discards what the guest has written since its snapshot.

@@ -1,11 +1,14 @@
 """Further data of guests: snapshots, backups, replication, guest agent and addresses."""
 
+import re
 from dataclasses import dataclass, field
 from typing import Annotated
 
 from annotated_types import MaxLen
 
 from nanny_ops.protocol.pve.measure import Amount, Count, Moment, Name, Text, Word
+
+_AGENT_ON = re.compile(r"(?:enabled=)?1\b|.*\benabled=1\b")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -92,6 +95,11 @@ class GuestFacts:
     replication: Annotated[list[Replication], MaxLen(64)] | None = None
     backup: Backup | None = None
     guest_agent: GuestAgent | None = None
+
+
+def is_agent_enabled(option: str) -> bool:
+    """Return whether the option ``agent`` of a VM, such as ``1,fstrim_cloned_disks=1``, enables its guest agent."""
+    return _AGENT_ON.match(option) is not None
 
 
 def agent_lacks(privilege: str, vmid: int) -> str:

@@ -68,6 +68,8 @@ class LxcReport(GuestFacts):
     protection: bool = False
     tags: Text = ""
     timezone: Annotated[str, MaxLen(128)] = ""
+    #: Whether it starts an application in place of an init system, as one from an OCI image does; null if unknown.
+    has_entrypoint: bool | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

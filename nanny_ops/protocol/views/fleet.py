@@ -6,6 +6,7 @@ Sizes are bytes, instants ISO 8601 in UTC; None means that the value is not know
 from dataclasses import dataclass, field
 from typing import Any
 
+from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.views.upkeep import UpkeepState
 
 
@@ -94,6 +95,7 @@ class GuestUpkeep:
     unrated: int = 0
     restart_required: bool | None
     looked_at: str | None
+    kept_by: KeptBy = ""
 
 
 @dataclass(frozen=True, kw_only=True)

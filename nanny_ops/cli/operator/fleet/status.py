@@ -42,6 +42,7 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "agents": f"{found.healthy_agents} of {found.agents} healthy",
         "guests": _parts(found.guests, {"running": "running"}),
         "updates": _parts(found.updates, UPDATES),
+        "left alone": found.left_alone,
         "orders in 24 h": _parts(found.orders, {}),
         "next run": "; ".join(map(_run, found.next_runs[:3])) or "none; 'nanny-ops schedule add' chooses one",
     }

@@ -10,8 +10,9 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.short_id import id_argument
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, print_lines, show, show_one
 from nanny_ops.client import Client
+from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.logic.progress import Meter, planned
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch_batch import BatchTarget, PatchBatch, Skipped
@@ -99,10 +100,12 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
         print()
         rows = [{**asdict(target), "where": display_name(target), "state": _state(target)} for target in batch.targets]
         show(rows, TARGETS, as_json=False, title="Targets" if batch.dry else "Orders")
-    if batch.skipped:
+    if left := [{**asdict(target), "where": display_name(target)} for target in batch.skipped if not target.kept_by]:
         print()
-        left = [{**asdict(target), "where": display_name(target)} for target in batch.skipped]
         show(left, SKIPPED, as_json=False, title="Left out")
+    if line := kept_by.line((target.name, target.kept_by) for target in batch.skipped if target.kept_by):
+        print()
+        print_lines([line])
 
 
 def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:

@@ -25,6 +25,7 @@ from nanny_ops.cli.terminal.table import (
 )
 from nanny_ops.cli.terminal.value_format import format_duration, join_first
 from nanny_ops.client import Client
+from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch_batch import Skipped
@@ -90,7 +91,7 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
         {"count": len(names), "names": names[:MAX_NAMED], "text": text} for text, names in plan.warnings().items()
     ]
     _section("Warnings", warnings, {"targets": "count", "such as": "names", "warning": "text"})
-    _section("Left out", [{**asdict(target), "where": _target_label(target)} for target in plan.skipped], SKIPPED)
+    _show_skipped(plan.skipped)
     reboots, end = Counter(target.reboot for target in targets), plan.estimated_end
     summary = {
         "plan": plan.hash[:12],
@@ -242,6 +243,14 @@ def _planned(target: PlannedTarget) -> dict[str, Any]:
         "estimate": format_duration(target.estimate_seconds)
         + (" (default)" if target.estimate_source == "default" else ""),
     }
+
+
+def _show_skipped(skipped: list[Skipped]) -> None:
+    rows = [{**asdict(target), "where": _target_label(target)} for target in skipped if not target.kept_by]
+    _section("Left out", rows, SKIPPED)
+    if line := kept_by.line((target.name, target.kept_by) for target in skipped if target.kept_by):
+        print_lines([line])
+        print()
 
 
 def _target_label(target: PlannedTarget | RolloutTarget | Skipped) -> str:

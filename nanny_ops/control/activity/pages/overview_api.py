@@ -7,6 +7,7 @@ from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.state import Control
+from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.overview import Attention, FleetOverview, NextRun
 
 router = Router(prefix="/api", tags=["proxmox"])
@@ -36,6 +37,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             updates={state: count for state, count in guests.updates.items() if state},
             orders=fleet.last_day,
             next_runs=sorted(runs, key=lambda run: run.start),
+            left_alone=kept_by.names(guests.left_alone),
         )
 
     return await control.database.read(load)

@@ -91,11 +91,11 @@ def test_all_missing_privileges_are_named_for_that_guest(
 @pytest.mark.parametrize(
     ("lines", "row", "says"),
     [
-        ([line("", "ok")], {"body": {"guest_agent": {"running": False, "reason": "It is off."}}}, "It is off"),
+        ([line("", "ok")], {"body": {"guest_agent": {"running": False, "reason": "It is off."}}}, "No guest agent"),
         ([line("", "ok"), line("qemu/203", "failed", reason="soon.")], {}, "not known yet.*queried every"),
         ([], {"ostype": ""}, "not known yet"),
         ([], {"status": "stopped"}, "start the machine first"),
-        ([], {"ostype": "win11"}, "No shipped script supports win11"),
+        ([], {"ostype": "win11"}, "It runs Windows"),
     ],
 )
 def test_undetected_guest_system_error_passes_on_the_reason(

@@ -47,6 +47,19 @@ GUESTS = {
     "lab": BASE,
     "old": BASE,
 }
+#: What the inventory says of OpenWrt, an OCI container, Home Assistant OS, TrueNAS, Windows and a firewall.
+APPLIANCES: dict[str, dict[str, Any]] = {
+    "router": {"ostype": "unmanaged"},
+    "cache": {"ostype": "alpine", "body": {"has_entrypoint": True}},
+    "home": {"kind": "qemu", "ostype": "l26", "body": {"guest_agent": {"running": True, "os_id": "haos"}}},
+    "nas": {
+        "kind": "qemu",
+        "ostype": "l26",
+        "body": {"guest_agent": {"running": True, "os_id": "debian", "kernel": "6.12.15-production+truenas"}},
+    },
+    "desktop": {"kind": "qemu", "ostype": "win11"},
+    "firewall": {"kind": "qemu", "ostype": "other", "body": {"guest_agent": {"running": False}}},
+}
 
 
 class Fleet(PackagedFleet):
@@ -101,14 +114,19 @@ def mails(site: Site, fleet: Fleet) -> list[dict[str, Any]]:
     return site.database.write_now(read)
 
 
-def status(fleet: Fleet) -> list[str]:
-    """Return what ``nanny-ops status`` and the overview list as problems."""
+def attention_items(fleet: Fleet) -> list[attention.Item]:
+    """Return all that ``nanny-ops status`` and the overview list."""
 
     def read(tx: Tx) -> list[attention.Item]:
         guests = attention.GuestCounts(guest_search.load(tx, PERSON, fleet.now, rated=True))
         return attention.list_items(overview.load(tx, PERSON, Settings(), fleet.now), guests)
 
-    return [f"{item.title}. {item.detail}" for item in fleet.database.read_now(read) if item.tone == "bad"]
+    return fleet.database.read_now(read)
+
+
+def status(fleet: Fleet) -> list[str]:
+    """Return what they list as problems."""
+    return [f"{item.title}. {item.detail}" for item in attention_items(fleet) if item.tone == "bad"]
 
 
 def compare(name: str, text: str) -> None:
@@ -126,9 +144,9 @@ def keep(name: str, sent: list[dict[str, Any]], fleet: Fleet) -> None:
         compare(f"{name}.html", sent[-1]["html"] + "\n")
 
 
-def rows(mail: dict[str, Any]) -> int:
+def rows(mail: dict[str, Any], columns: int = COLUMNS) -> int:
     lines = f"{mail['title']}\n{mail['body']}".splitlines()
-    return sum(len(textwrap.wrap(line, COLUMNS)) or 1 for line in lines)
+    return sum(len(textwrap.wrap(line, columns)) or 1 for line in lines)
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -143,6 +161,31 @@ def test_a_quiet_night_is_one_mail_that_fits_a_phone(site: Site, size: int) -> N
     assert status(fleet) == []
     words = re.findall(r"\w+", report["body"].partition("finding is open")[0])
     assert max(map(words.count, fleet.guests)) == 1
+
+
+def with_appliances(site: Site) -> Fleet:
+    """Return ten ordinary containers and six appliances under a schedule that excludes none."""
+    containers = ("cloud", "db1", "dns", "git", "mail", "media", "photos", "proxy", "shop", "wiki")
+    fleet = Fleet(site.database, site.now, dict.fromkeys((*containers, *APPLIANCES), BASE))
+    for name, reported in APPLIANCES.items():
+        fleet.report(name, **reported)
+    fleet.publish(*BASE)
+    fleet.schedule(name="weekly")
+    return fleet
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_appliances_are_one_line_of_a_quiet_night_and_get_no_order(site: Site) -> None:
+    fleet = with_appliances(site)
+    sent = night(site, fleet)
+    keep("appliances-16", sent, fleet)
+    (report,) = sent
+    assert report["severity"] == "success"
+    assert rows(report, 45) <= 25
+    assert APPLIANCES.keys().isdisjoint(job.machine.name for job in fleet.jobs)
+    listed = " ".join(f"{item.title} {item.detail}" for item in attention_items(fleet))
+    assert APPLIANCES.keys().isdisjoint(re.findall(r"\w+", listed))
+    assert "/console/guests?updates=unknown" not in [item.url for item in attention_items(fleet)]
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

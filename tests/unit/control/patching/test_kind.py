@@ -87,7 +87,7 @@ def test_guest_os_type_selects_the_script(database: Database, agent: Agent, now:
         database.write_now(lambda tx, row=row: tx.connection.execute(guests.insert(), [row]))
     aimed = {vmid: replace(ASKED, vmid=str(vmid)) for vmid in (100, 101, 102, 103, 104)}
     assert place(database, now, aimed[100])[0].target == "lxc:100"
-    with pytest.raises(NoScriptForTarget, match="gentoo"):
+    with pytest.raises(NoScriptForTarget, match="Gentoo"):
         place(database, now, aimed[101])
     with pytest.raises(Conflict, match="gone"):
         place(database, now, aimed[102])

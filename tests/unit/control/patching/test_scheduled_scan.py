@@ -109,7 +109,7 @@ def test_scan_records_why_a_target_could_not_be_checked(site: Site) -> None:
     )
     odd = next(row for row in rows if row.name == "alp")  # it runs a distribution that no script is for
     assert odd.state == "unknown"
-    assert "script" in odd.why
+    assert odd.kept_by == "own_tools"
 
 
 def test_offline_agent_is_not_scanned(site: Site) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.machine.proxmox.facts import boot_disk, lxc_body, qemu_body
+from nanny_ops.machine.proxmox.facts import boot_disk, lxc_body, qemu_body, relevant
 
 RESOURCE = {"vmid": 100, "node": "n", "status": "running", "maxcpu": 4, "maxmem": 2**30, "uptime": 5}
 
@@ -10,6 +10,16 @@ RESOURCE = {"vmid": 100, "node": "n", "status": "running", "maxcpu": 4, "maxmem"
 def test_a_guest_without_a_name_gets_one():
     assert lxc_body(RESOURCE, None)["name"] == "CT100"
     assert qemu_body(RESOURCE, None)["name"] == "VM100"
+
+
+@pytest.mark.parametrize(
+    ("entrypoint", "expected"),
+    [("", False), ("/sbin/init", False), ("/lib/systemd/systemd", False), ("/init", True), ("app --key secret", True)],
+)
+def test_an_entry_point_other_than_init_marks_a_container_from_an_image(entrypoint, expected):
+    kept = relevant("lxc", {"entrypoint": entrypoint, "env": "KEY=secret"})
+    assert lxc_body({"vmid": 100, "node": "pve1"}, kept)["has_entrypoint"] is expected
+    assert "secret" not in str(kept)
 
 
 def test_cores_count_for_each_socket():

@@ -19,7 +19,7 @@ from tests.unit.control.batch_site import TEAM
 
 def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:
     page = console.get("/console").text
-    assert "Updates unknown for 7 guests" in page
+    assert "Updates unknown for 6 guests" in page
     assert "<span>Security updates</span> <strong>?</strong>" in page
     assert "Nothing needs attention" not in page
 

@@ -1,0 +1,164 @@
+"""What keeps a guest current, if its package manager does not through nanny-ops. Only this module decides that.
+
+Such a guest gets no order unless a script is named, is never up to date, and needs no attention. The evidence is what
+Proxmox VE and the guest agent report, and what a job has found inside (``machine/procedure/appliance.py``).
+"""
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import guest_system
+from nanny_ops.control.fleet.store import evidence_store
+from nanny_ops.control.fleet.store.evidence_store import APPLIANCE, NAMED_SCRIPT, Evidence
+from nanny_ops.patch_scripts.distribution import named, script_for
+from nanny_ops.protocol.kept_by import ADD_GUEST_AGENT, KeptBy
+from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.pve.guest import is_agent_enabled
+
+#: The names of systems for people: by the ID in os-release, by Proxmox VE's ostype, and by what a job calls them.
+NAMES = {
+    "amzn": "Amazon Linux",
+    "gentoo": "Gentoo",
+    "haos": "Home Assistant OS",
+    "mswindows": "Windows",
+    "nixos": "NixOS",
+    "openeuler": "openEuler",
+    "openwrt": "OpenWrt",
+    "rpm-ostree": "a system based on ostree",
+    "solaris": "Solaris",
+    "transactional-update": "a system with transactional-update",
+    "truenas": "TrueNAS",
+    "umbrel": "umbrelOS",
+    "vyos": "VyOS",
+}
+#: Systems that their kernel's release gives away. The first two may call themselves Debian, and OPNsense has no ID.
+KERNELS = {
+    "TrueNAS": re.compile(r"[+-]truenas"),
+    "VyOS": re.compile(r"-vyos$"),
+    "Unraid": re.compile(r"-Unraid$"),
+    "IPFire": re.compile(r"-ipfire$"),
+    "BSD": re.compile(r"^\d+\.\d+-(RELEASE|STABLE|CURRENT)"),
+}
+#: Editions that are updated as a whole, and have the ID of Fedora or RHEL.
+_OSTREE_EDITION = re.compile(r"CoreOS|Silverblue|Kinoite|Atomic|IoT Edition")
+#: Proxmox VE's types of Windows: wxp, w2k, w2k3, w2k8, wvista, and win7 to win11.
+_WINDOWS = re.compile(r"w(xp|2k\d?|vista|in\d+)")
+
+
+@dataclass(frozen=True)
+class LeftAlone:
+    """What keeps a guest current, the name of its system if that is known, and a sentence for the admin."""
+
+    kept_by: KeptBy
+    system: str
+    reason: str
+
+
+_FROM_IMAGE = LeftAlone(
+    "new_image",
+    "OCI image",
+    "It runs an application from an OCI image. To update it, create it again from a newer image.",
+)
+_UNMANAGED = LeftAlone(
+    "own_tools",
+    "",
+    "Its OS type is unmanaged, as for OpenWrt, so it is left to its own updater. "
+    "If it runs a supported distribution, set that as its OS type.",
+)
+_WITHOUT_AGENT = LeftAlone("no_guest_agent", "", f"No guest agent reports its system. {ADD_GUEST_AGENT}")
+
+
+def of(evidence: Evidence) -> LeftAlone | None:
+    """Return what keeps a guest current; None if a shipped script does, or if its system has yet to be read."""
+    if kind := evidence.checked.get(APPLIANCE):
+        return from_outside(evidence) or _with_own_updater(NAMES.get(kind, kind))
+    return from_outside(evidence)
+
+
+def from_outside(evidence: Evidence) -> LeftAlone | None:
+    """Return the same without what a job has called an appliance; the daily check asks such a guest again."""
+    if evidence.kind == "lxc":
+        return _of_container(evidence)
+    return _of_virtual_machine(evidence)
+
+
+def of_guests(tx: Tx, ids: Collection[str]) -> dict[str, LeftAlone]:
+    """Return those of some guests that are left alone, by our id; a named script may look after the others."""
+    found = {}
+    for key, evidence in evidence_store.of_guests(tx, ids).items():
+        if not evidence.checked.get(NAMED_SCRIPT) and (answer := of(evidence)):
+            found[key] = answer
+    return found
+
+
+def after_order(
+    body: Mapping[str, Any], report: PatchReport | None, *, is_named: bool, is_complete: bool
+) -> dict[str, Any]:
+    """Return the body of a patch status with what an order has shown; ``is_named`` if it named its script."""
+    changed = dict(body)
+    if report is not None and report.appliance:
+        changed[APPLIANCE] = report.appliance
+    elif is_complete and not is_named:
+        changed.pop(APPLIANCE, None)
+        changed.pop(NAMED_SCRIPT, None)
+    elif is_complete:
+        changed[NAMED_SCRIPT] = True
+    return changed
+
+
+def _of_container(evidence: Evidence) -> LeftAlone | None:
+    if _is_from_image(evidence.reported):
+        return _FROM_IMAGE
+    if not evidence.ostype or script_for(guest_system.system_names(evidence))[0]:
+        return None
+    if evidence.ostype == "unmanaged":
+        return _UNMANAGED
+    return _with_own_updater(NAMES.get(evidence.ostype, evidence.ostype))
+
+
+def _is_from_image(reported: Mapping[str, Any]) -> bool:
+    if reported.get("has_entrypoint") is not None:
+        return bool(reported["has_entrypoint"])
+    # An agent before 0.6.0 does not report the entry point. Proxmox VE sets this option together with it.
+    return "host-managed=1" in str(reported.get("net0") or "").split(",")
+
+
+def _of_virtual_machine(evidence: Evidence) -> LeftAlone | None:
+    guest_agent = evidence.reported.get("guest_agent") or {}
+    if system := _disguised(guest_agent):
+        return _with_own_updater(system)
+    names = guest_system.system_names(evidence)
+    if script_for(names)[0]:  # also by an earlier check, so that a guest agent which fails since remains a problem
+        return None
+    if guest_agent.get("running"):
+        return _with_own_updater(NAMES.get(guest_agent.get("os_id", "")) or guest_agent.get("os", ""))
+    if _WINDOWS.fullmatch(evidence.ostype):
+        return _with_own_updater("Windows")
+    if known := named(names):
+        identity = known[0].partition(":")[0]
+        return _with_own_updater(NAMES.get(identity, identity))
+    option = evidence.reported.get("agent")
+    if guest_agent or (option is not None and not is_agent_enabled(str(option))):
+        return _WITHOUT_AGENT
+    return None
+
+
+def _disguised(guest_agent: Mapping[str, Any]) -> str:
+    """Return the name of a system whose ID does not tell that it has its own updater; empty for others."""
+    for system, pattern in KERNELS.items():
+        if pattern.search(guest_agent.get("kernel", "")):
+            return system
+    if _OSTREE_EDITION.search(guest_agent.get("os", "")):
+        return str(guest_agent["os"])
+    return ""
+
+
+def _with_own_updater(system: str) -> LeftAlone:
+    name = plain(system)
+    if not name:
+        return LeftAlone("own_tools", "", "It runs a system that nanny-ops does not patch; use its own updater.")
+    return LeftAlone("own_tools", name, f"It runs {name}, which nanny-ops does not patch; use its own updater.")

@@ -1,0 +1,40 @@
+"""What keeps a guest current that nanny-ops leaves alone, and the one line that names all such guests."""
+
+from collections.abc import Iterable
+from typing import Literal
+
+from nanny_ops.protocol.text.plural import first_of
+
+#: Empty for a guest that nanny-ops patches. ``own_tools``: an appliance, or a system without a patch script.
+#: ``new_image``: a container from an OCI image. ``no_guest_agent``: a virtual machine whose system is not known.
+KeptBy = Literal["", "own_tools", "new_image", "no_guest_agent"]
+
+LABEL = "Left alone"
+#: The remark after the names of such guests, in the order of the line.
+REMARKS = {"own_tools": "own updater", "new_image": "updated by a new image", "no_guest_agent": "no guest agent"}
+ADD_GUEST_AGENT = "To have a Linux VM patched, install qemu-guest-agent in it and enable the option QEMU Guest Agent."
+#: Guests of one kind that the line names.
+NAMED = 7
+
+
+def names(guests: Iterable[tuple[str, str]]) -> str:
+    """Write guests, each a name with what keeps it current, as ``home, nas (own updater); fw (no guest agent)``."""
+    groups: dict[str, list[str]] = {kept_by: [] for kept_by in REMARKS}
+    for name, kept_by in guests:
+        groups.setdefault(kept_by, []).append(name)
+    parts = []
+    for kept_by, group in groups.items():
+        if group:
+            parts.append(f"{first_of(sorted(group), NAMED)} ({REMARKS.get(kept_by, kept_by)})")
+    return "; ".join(parts)
+
+
+def line(guests: Iterable[tuple[str, str]]) -> str:
+    """Return the line for guests as in :func:`names`, with the way to a guest agent; empty if there are none."""
+    listed = list(guests)
+    if not listed:
+        return ""
+    text = f"{LABEL}: {names(listed)}."
+    if any(kept_by == "no_guest_agent" for _, kept_by in listed):
+        return f"{text} {ADD_GUEST_AGENT}"
+    return text

@@ -1,0 +1,188 @@
+"""Each kind of guest has one answer to what keeps it current, and one that is left alone is never up to date."""
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.assistant import fleet_checks
+from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet import installed, left_alone, patch_status, selection
+from nanny_ops.control.fleet.store.evidence_store import Evidence
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.patching import scheduled_scan
+from nanny_ops.control.scripts import scripts
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import NoScriptForTarget
+from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.views.upkeep import UpkeepRow
+from tests.fakes.packaged_fleet import PackagedFleet
+from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet
+
+sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+SILENT = {"guest_agent": {"running": False}}
+CHECKED_AS_DEBIAN = {"system": {"id": "debian", "version": "12"}}
+
+
+def says(os_id: str, name: str = "", kernel: str = "6.12.0") -> dict[str, Any]:
+    return {"guest_agent": {"running": True, "os_id": os_id, "os": name, "kernel": kernel}}
+
+
+def kept_by(kind: str, ostype: str, reported: dict[str, Any], checked: dict[str, Any]) -> str:
+    found = left_alone.of(Evidence(kind, ostype, reported, checked))
+    return found.kept_by if found else ""
+
+
+@pytest.mark.parametrize(
+    ("ostype", "reported", "checked", "expected"),
+    [
+        *((name, {}, {}, "") for name in ("debian", "devuan", "ubuntu", "centos", "fedora", "opensuse", "alpine")),
+        ("archlinux", {}, {}, ""),
+        ("", {}, {}, ""),
+        *((name, {}, {}, "own_tools") for name in ("gentoo", "nixos", "openeuler", "unmanaged")),
+        ("unmanaged", {}, CHECKED_AS_DEBIAN, ""),
+        ("nixos", {}, CHECKED_AS_DEBIAN, "own_tools"),
+        ("alpine", {}, {"appliance": "openwrt"}, "own_tools"),
+        ("debian", {"has_entrypoint": True}, CHECKED_AS_DEBIAN, "new_image"),
+        ("unmanaged", {"has_entrypoint": True}, {}, "new_image"),
+        ("alpine", {"net0": "name=eth0,host-managed=1,type=veth"}, {}, "new_image"),
+        ("alpine", {"net0": "name=eth0,host-managed=1,type=veth", "has_entrypoint": False}, {}, ""),
+    ],
+)
+def test_what_keeps_a_container_current(
+    ostype: str, reported: dict[str, Any], checked: dict[str, Any], expected: str
+) -> None:
+    assert kept_by("lxc", ostype, reported, checked) == expected
+
+
+@pytest.mark.parametrize(
+    ("ostype", "reported", "checked", "expected"),
+    [
+        ("l26", says("debian"), {}, ""),
+        ("win11", says("fedora", "Fedora Linux 42 (Server Edition)"), {}, ""),
+        ("l26", says("haos"), CHECKED_AS_DEBIAN, "own_tools"),
+        *(("l26", says(name), {}, "own_tools") for name in ("openwrt", "talos", "flatcar", "opensuse-microos", "amzn")),
+        ("l26", says("debian", kernel="6.12.15-production+truenas"), CHECKED_AS_DEBIAN, "own_tools"),
+        ("l26", says("debian", kernel="5.4.234-amd64-vyos"), {}, "own_tools"),
+        ("l26", says("fedora", "Fedora CoreOS 42.20250901.3.0"), {}, "own_tools"),
+        ("l26", says("centos"), {"appliance": "rpm-ostree"}, "own_tools"),
+        ("other", says("", kernel="14.3-RELEASE-p2"), CHECKED_AS_DEBIAN, "own_tools"),
+        ("other", says(""), {}, "own_tools"),
+        *((name, {}, {}, "own_tools") for name in ("wxp", "w2k", "w2k8", "wvista", "win7", "win11", "solaris")),
+        ("l26", SILENT, {}, "no_guest_agent"),
+        ("other", {"agent": "0"}, {}, "no_guest_agent"),
+        ("l26", {"agent": ""}, {}, "no_guest_agent"),
+        pytest.param("l26", {"agent": "enabled=1"}, {}, "", id="not read yet, or the token may not"),
+        pytest.param("l26", SILENT, CHECKED_AS_DEBIAN, "", id="its guest agent has worked before"),
+    ],
+)
+def test_what_keeps_a_virtual_machine_current(
+    ostype: str, reported: dict[str, Any], checked: dict[str, Any], expected: str
+) -> None:
+    assert kept_by("qemu", ostype, reported, checked) == expected
+
+
+@pytest.fixture
+def sim(database: Database, now: datetime) -> SimulatedFleet:
+    made = SimulatedFleet(database, now)
+    made.add_cluster("c", ["pve1"], {"nas": "canary", "web": "", "wiki": ""})
+    return made
+
+
+def row_of(sim: SimulatedFleet, name: str) -> UpkeepRow:
+    wanted = patch_status.TargetFilter()
+    rows, _ = sim.database.read_now(lambda tx: patch_status.page(tx, PERSON, wanted, 100, 0, sim.now))
+    return next(row for row in rows if row.name == name)
+
+
+def check(sim: SimulatedFleet, **policy: str) -> None:
+    sim.start(policy={"mode": "dry-run", **policy})
+    sim.run(600)
+
+
+def turn_out_an_appliance(sim: SimulatedFleet) -> None:
+    sim.machines["nas"].outcome = "unsupported"
+    sim.machines["nas"].reported = {"appliance": "truenas", "end": "appliance"}
+
+
+def test_a_container_from_an_image_is_not_up_to_date_by_an_earlier_check(sim: SimulatedFleet) -> None:
+    sim.machines["web"].packages = {}
+    check(sim)
+    assert row_of(sim, "web").state == "up_to_date"
+    sim.report("web", body={"has_entrypoint": True})
+    assert row_of(sim, "web").state == "unknown"
+    assert row_of(sim, "web").kept_by == "new_image"
+
+
+@sqlite
+def test_a_named_script_patches_a_guest_that_is_otherwise_left_alone(sim: SimulatedFleet) -> None:
+    script_id = sim.database.read_now(lambda tx: scripts.for_families(tx, ["debian"])).id
+    sim.report("web", ostype="gentoo")
+    check(sim, script_id=script_id)
+    assert row_of(sim, "web").state == "pending"
+    assert row_of(sim, "web").kept_by == ""
+
+
+@sqlite
+def test_a_canary_that_turns_out_an_appliance_is_replaced_and_halts_nothing(sim: SimulatedFleet) -> None:
+    check(sim)
+    turn_out_an_appliance(sim)
+    key = sim.start(rings=[{"canary": True}])
+    sim.run()
+    targets = sim.targets(key)
+    assert sim.get(key).state == "completed"
+    assert sim.begun()[0] == "nas"
+    assert targets["nas"].verdict.level == "skipped"
+    assert targets[sim.begun()[1]].ring == 0
+    assert row_of(sim, "nas").kept_by == "own_tools"
+
+
+@sqlite
+def test_only_the_daily_check_asks_an_appliance_again(sim: SimulatedFleet) -> None:
+    turn_out_an_appliance(sim)
+    sim.start()
+    sim.run()
+    request = PatchRequest(agent_id="pve1", mode="dry-run", vmid="100")
+    with pytest.raises(NoScriptForTarget) as caught:
+        sim.database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", sim.now))
+    assert caught.value.details["kept_by"] == "own_tools"
+    daily = replace(PERSON, id=scheduled_scan.SCAN_AUTHOR)
+    sim.database.write_now(lambda tx: order_service.place(tx, daily, "patch", request, "", sim.now))
+    sim.run(600)
+    assert row_of(sim, "nas").kept_by == ""
+
+
+@sqlite
+def test_a_new_guest_with_the_vmid_of_an_appliance_is_none(sim: SimulatedFleet) -> None:
+    turn_out_an_appliance(sim)
+    sim.start()
+    sim.run()
+    sim.database.write_now(lambda tx: installed.forget(tx, "c", "lxc:100"))
+    assert row_of(sim, "nas").kept_by == ""
+
+
+@sqlite
+def test_a_selection_by_updates_names_what_keeps_a_guest_current(sim: SimulatedFleet) -> None:
+    sim.report("nas", ostype="unmanaged")
+    check(sim)
+    chosen = sim.database.read_now(
+        lambda tx: selection.choose(tx, TEAM, Select(updates="any"), Select(), start_stopped=False)
+    )
+    assert [item.kept_by for item in chosen.skipped] == ["own_tools"]
+
+
+@sqlite
+def test_neither_an_appliance_nor_an_excluded_guest_is_in_no_schedule(database: Database, now: datetime) -> None:
+    fleet = PackagedFleet(database, now, {"router": [], "lab": [], "web": []}, lab="manual")
+    fleet.report("router", ostype="unmanaged")
+
+    def unscheduled() -> list[str]:
+        found = database.read_now(lambda tx: list(fleet_checks.run(FleetView(tx, PERSON, Settings(), now), TEAM)))
+        return [item.name for item in found if item.kind == "no_schedule" and item.detail]
+
+    assert unscheduled() == ["lab (101)", "web (102)"]
+    fleet.schedule(exclude={"tags": ["manual"]})
+    assert unscheduled() == []
