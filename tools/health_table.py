@@ -11,6 +11,7 @@ _BROKEN_SERVICES: Rows = {
     "A service has failed or stopped.": (ONCE_MORE,),
     f"A service was restarted {LOOP} times and keeps failing.": (RETRYING,),
     "A page gives no answer, or a status from 500 up other than 503.": (WRONG,),
+    "An application shows its [setup page](#pages) in place of a login or a real page.": (WRONG,),
     "A server [no longer answers](#what-is-asked), or a check of your own has become critical.": (WRONG,),
     "The main process of a service is suspended by a signal.": (WRONG,),
     "A restarted service has moved a public TCP port, or listens only on loopback.": (WRONG,),
@@ -29,9 +30,11 @@ _DEGRADED_SERVICES: Rows = {
     ),
     "The clients of a restarted MQTT or AMQP broker, or all three or more of an unknown service, stay away.": (SILENT,),
     "A service keeps writing new errors to the journal or to its log file in `/var/log`.": (RETRYING,),
+    "A service logs a [telling error](#telling-errors) that its log never had.": (ONCE_MORE,),
     "A unit or timer is no longer enabled, a timer has stopped, or another unit has newly failed.": (ONCE_MORE,),
     "A running service fails its configuration test.": (ONCE_MORE,),
     "A service, socket, timer or cron job lacks its program, script, library, user or environment file.": (ONCE_MORE,),
+    "A virtual environment or a native module would fail at [the next start](#the-next-start).": (ONCE_MORE,),
 }
 
 _BROKEN_CONTAINERS: Rows = {

@@ -20,6 +20,11 @@ serve_smtp; serve_imap; serve_ssh; serve_ftp; serve_bind; serve_mariadb; serve_p
 serve_https; serve_amqp; start redis-server memcached cron logrotate.timer fcgiwrap.socket beanstalkd
 printf '#!/bin/sh\nexit 0\n' | write /usr/local/bin/dump 755
 echo '0 3 * * * root /usr/local/bin/dump' >/etc/cron.d/dump
+mkdir -p /opt/venv/bin /opt/venv/lib/python3.11/site-packages/shop; ln -s /usr/bin/python3 /opt/venv/bin/python
+echo 'version = 3.11.2' >/opt/venv/pyvenv.cfg
+printf '[Socket]\nListenStream=/run/shop.sock\nAccept=yes\n' >/etc/systemd/system/shop.socket
+printf '[Service]\nExecStart=/opt/venv/bin/python -m shop\n' >/etc/systemd/system/shop@.service
+systemctl daemon-reload; systemctl start shop.socket
 mkdir -p /opt/busybox /opt/bash /opt/dash; busybox --install -s /opt/busybox
 rm /opt/busybox/find # a system with dpkg has GNU's find
 ln -s /bin/bash /opt/bash/sh; ln -s /usr/bin/gawk /opt/bash/awk
@@ -101,6 +106,12 @@ FAULTS = {
         "fcgiwrap.service would not start when it is called: its unit is masked",
         "weak",
     ),
+    "the environment behind a socket is of another Python": (
+        "mv /opt/venv/lib/python3.11 /opt/venv/lib/python3.10",
+        "mv /opt/venv/lib/python3.10 /opt/venv/lib/python3.11",
+        "shop@0.service would not start when it is called: its virtual environment",
+        "weak",
+    ),
     "a job of cron lacks its interpreter": (
         "sed -i '1s|.*|#!/usr/bin/env python2|' /usr/local/bin/dump",
         "sed -i '1s|.*|#!/bin/sh|' /usr/local/bin/dump",
@@ -175,6 +186,23 @@ def test_each_fault_is_seen_and_its_repair_ends_the_finding(guest: ServerGuest) 
             found = guest.findings(Course(before))
         assert [its_weight for text, its_weight in found.items() if words in text] == [weight], (name, found)
     assert guest.findings(Course(before)) == {}
+
+
+def test_telling_error_in_the_journal_counts_only_if_it_is_new(guest: ServerGuest) -> None:
+    unit = r"""
+printf '#!/bin/sh\ncat /etc/worker.says\nexec sleep 999\n' | write /usr/local/bin/worker 755
+printf '[Service]\nExecStart=/usr/local/bin/worker\n' >/etc/systemd/system/worker.service; systemctl daemon-reload
+"""
+    says = """echo "No module named '%s'" >/etc/worker.says; systemctl restart worker
+within 60 sh -c 'test $(journalctl -u worker | grep -c "No module") = %d'; sleep 1"""
+    with changed(guest, unit + says % ("old", 1), "systemctl stop worker"):
+        before = guest.baseline().before
+        guest.sh(says % ("old", 2))
+        assert guest.findings(Course(before)) == {}
+        guest.sh(says % ("new", 3))
+        assert guest.findings(Course(before)) == {
+            "worker.service logs an error that it never had: a module is missing": "weak"
+        }
 
 
 def test_a_server_that_hangs_is_seen_in_each_protocol(guest: ServerGuest) -> None:

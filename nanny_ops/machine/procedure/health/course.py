@@ -19,6 +19,8 @@ class Course:
     #: The latest look, at first that of an earlier watch of the same patch, if there was one.
     last: Look | None = None
     last_at: float | None = None
+    #: The first look of this watch.
+    first: Look | None = None
     #: How often each service has been started anew between the looks.
     restarts: Counter[str] = field(default_factory=Counter)
     #: The longest time that a service has stayed up before it ended again.
@@ -37,6 +39,8 @@ class Course:
     visited: set[str] = field(default_factory=set)
     #: When each log file was last seen to get a further error.
     erring_at: dict[str, float] = field(default_factory=dict)
+    #: In how many pauses each service has logged an error; the questions of a look cannot have caused those.
+    errors_in_pauses: Counter[str] = field(default_factory=Counter)
 
     def __post_init__(self) -> None:
         """Remember what the first look will replace."""
@@ -46,8 +50,13 @@ class Course:
             self.ports.add(self.before, self.last)
             self.visited |= _with_clients(self.last)
 
-    def add(self, look: Look, at: float) -> None:
-        """Take a further look into account."""
+    def add(self, look: Look, at: float, pause: float = 0) -> None:
+        """Take a further look into account, which has followed a ``pause`` of so many seconds."""
+        if self.first is None:
+            self.first = look
+        else:
+            paused_at = look.time - pause + 1
+            self.errors_in_pauses.update(name for name, times in look.error_times.items() if times.last > paused_at)
         earlier = self.last.units if self.last and self.last.boot == look.boot else {}
         self.busy = set()
         for name, unit in look.units.items():

@@ -28,6 +28,8 @@ class Finding:
     startable: bool = False
     #: Whether a further restart of the service would show if it draws a new port at each start.
     may_be_drawn: bool = False
+    #: What shows it, for the evidence: a line of a log, or what a test has found.
+    line: str = ""
 
     @property
     def key(self) -> tuple[str, str, str]:

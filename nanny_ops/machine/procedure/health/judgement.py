@@ -124,7 +124,7 @@ class Judgement:
         the services of :meth:`to_start`, so their patience begins only after that.
         """
         self._unread_since = None
-        self.course.add(look, at)
+        self.course.add(look, at, self.pause)
         self.findings = difference.find(self.course, look, self.unsteady)
         if self.is_rolled_back or self.is_clone:
             self.findings = [_as_note_if_harmless(finding) for finding in self.findings]

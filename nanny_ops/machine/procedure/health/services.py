@@ -1,13 +1,13 @@
 """Compare the services and other units of a target with those before the patch."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, Finding, Weight, loss, note, starting
-from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.look import Look, NativeModule
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.protocol.text.plural import counted
 
@@ -21,6 +21,8 @@ FLAPPING = 120
 START = 10
 #: Errors in the log of one look that count; as many in the hour before the patch show that they are usual.
 ERRORS = 3
+#: Seconds since its last error for which a service that logs them slowly still counts as doing so, at most.
+SLOWEST = 60
 
 
 @dataclass(frozen=True)
@@ -88,16 +90,25 @@ class Services:
                 yield loss(item, "gone", "is no longer mounted", "weak", RETRYING)
             elif unit.is_up and (finding := self._next_start(item, old, unit)):
                 yield finding
+        yield from self._failed_checks()
+
+    def _failed_checks(self) -> Iterator[Finding]:
+        """Yield one finding for each service that lacks something for its next start, and had it before the patch."""
+        problems: dict[str, str] = {}
         passed = self.before.checks
         if not self.before.has_signs:  # an earlier release did not look behind "#!/usr/bin/env"
             passed = {key: problem for key, problem in passed.items() if key[1] != "program"}
         for (name, kind), problem in self.now.checks.items():
             if problem and passed.get((name, kind)) == "":
-                is_awake = self.now.served.find("service", name) is not None
-                how = "runs, but would not start again" if is_awake else "would not start when it is called"
-                predicate = f"{how}: {problem.rstrip('.')}"
-                yield loss(Item("service", name, ""), "cannot_start", predicate, "weak", ONCE_MORE)
-                passed = {key: value for key, value in passed.items() if key[0] != name}
+                problems.setdefault(name, problem)
+        for (name, package), module in self.now.native_modules.items():
+            if problem := _misfit(self.before.native_modules.get((name, package)), module):
+                problems.setdefault(name, problem)
+        for name, problem in problems.items():
+            is_awake = self.now.served.find("service", name) is not None
+            how = "runs, but would not start again" if is_awake else "would not start when it is called"
+            predicate = f"{how}: {problem.rstrip('.')}"
+            yield replace(loss(Item("service", name, ""), "cannot_start", predicate, "weak", ONCE_MORE), line=problem)
 
     def complaints(self) -> Iterator[Finding]:
         """Yield the services that write errors to the journal now, and did not in the hour before the patch.
@@ -106,10 +117,19 @@ class Services:
         """
         if not self.course.up_since or not self.before.has_journal:
             return
-        for name, count in self.now.errors.items():
+        for name in self.now.errors | self.now.error_times:
             item = self.before.served.find("service", name)
-            if item and item.works and count >= ERRORS > self.before.errors.get(name, 0):
+            if item is None or not item.works or self.before.errors.get(name, 0) >= ERRORS:
+                continue
+            if self.now.errors.get(name, 0) >= ERRORS or self._errs_slowly(name):
                 yield loss(item, "changed", "keeps logging errors, unlike before the patch", "weak", RETRYING)
+
+    def _errs_slowly(self, name: str) -> bool:
+        """Return whether a service has logged three errors since the patch, and the next one is not overdue."""
+        times = self.now.error_times.get(name)
+        if times is None or times.third_last <= self.before.time or self.course.errors_in_pauses[name] < 2:
+            return False
+        return self.now.time - times.last <= min(times.last - times.third_last, SLOWEST)
 
     def arrival(self, item: Item) -> Finding | None:
         """Return the finding about a service that did not run before the patch and has failed since."""
@@ -183,6 +203,19 @@ class Services:
         if old.is_enabled and unit.file_state == "disabled" and not (unit.at_boot or unit.on_demand):
             return loss(item, "disabled", "is no longer enabled, so the next boot does not start it", "weak", ONCE_MORE)
         return None
+
+
+def _misfit(old: NativeModule | None, module: NativeModule) -> str:
+    """Return why a native module no longer loads; empty if it does, or did not before the patch either."""
+    if old is None or old.fits == "no":
+        return ""
+    # A module that does not name its ABI had that of the old runtime, unless it has been built again.
+    is_left_behind = module.fits == "unknown" and module.stamp == old.stamp and module.abi != old.abi
+    if module.fits != "no" and not is_left_behind:
+        return ""
+    if module.path.endswith(".node"):
+        return f"its module {module.path} was not built for NODE_MODULE_VERSION {module.abi}, which Node.js has now"
+    return f"its module {module.path} was not built for cpython-{module.abi}, which Python is now"
 
 
 def _resembles(item: Item, other: Item) -> bool:

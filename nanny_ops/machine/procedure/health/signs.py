@@ -7,12 +7,12 @@ import re
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.machine.procedure.health import pages
+from nanny_ops.machine.procedure.health import pages, telling
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, WRONG, Finding, loss, note
+from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.protocol.text.plural import counted
 
 #: Seconds since its last error for which a log file counts as still getting errors.
@@ -24,10 +24,11 @@ _OF_STRANGERS = re.compile(r"sshd?\.|fail2ban|crowdsec")
 
 
 def find(course: Course, now: Look) -> Iterator[Finding]:
-    """Yield the suspended services, and the open ports that accept no connections or have lost their clients."""
+    """Yield suspended services, telling errors, and open ports that accept nothing or have lost their clients."""
     if not course.before.has_signs:
         return
     yield from _stopped(course.before, now)
+    yield from telling.find(course, now)
     for port in course.before.served.items:
         if port.unit and now.served.find("port", port.name) and (finding := _of_port(course, now, port)):
             yield finding
@@ -51,12 +52,6 @@ def complaints(course: Course, now: Look) -> Iterator[Finding]:
         owner = next((item for item in services if item.works and is_log_of(item.name, path)), None)
         if are_new and owner and owner.name not in asked:
             yield loss(owner, "changed", f"keeps writing errors to {path}, unlike before the patch", "weak", RETRYING)
-
-
-def is_log_of(name: str, path: str) -> bool:
-    """Return whether a log file is named after a service, as /var/log/nginx/error.log is after ``nginx.service``."""
-    stems = {re.sub(r"[^a-z].*", "", name.lower()), name.removeprefix(SUPERVISED).removesuffix(".service")}
-    return any(stem in path.removeprefix("/var/log") for stem in stems if len(stem) > 2)
 
 
 def _stopped(before: Look, now: Look) -> Iterator[Finding]:

@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2013
 # Print the signs of trouble that need no protocol: the queue and the clients of each port, processes that are stopped,
-# and where the last errors stand in each log file that was written within a day.
+# and where the last errors stand in each log file that was written within a day. With the time of a patch as its
+# argument, also the telling errors since then. Follows log_files.sh and telling.sh.
 export LC_ALL=C
 cd /proc || exit
 # A connection that nobody has accepted yet has no inode.
@@ -25,4 +26,8 @@ find /var/log -maxdepth 2 -type f -mtime -1 \( -name '*.log' -o -name '*_log' -o
             { at += length($0) + 1 }
             END { if (count >= 3) printf "erring\t%s\t%.0f\t%.0f\n", ENVIRON["FILE"], ends[count - 2], ends[count] }'
     done
-printf 'signs\nend\n'
+if [ -n "${1:-}" ]; then
+    [ ! -d /run/systemd/system ] || telling_in_journal "$1"
+    telling_in_files "$1"
+fi
+printf 'telling\nsigns\nend\n'

@@ -28,6 +28,24 @@ _DATA = {
     "tzdata": re.compile(r"time ?zone|zoneinfo", re.IGNORECASE),
     "ca-certificates": re.compile(r"certificate.verify.failed|local issuer cert|unknown authority", re.IGNORECASE),
 }
+#: For each runtime: how an error says that something was built for another version of it, and the runtime's packages.
+_INTERPRETERS = {
+    re.compile(sign): re.compile(names)
+    for sign, names in (
+        (
+            r"NODE_MODULE_VERSION|different Node\.js version|did not self-register|symbol: _ZN(2v8|4node)|libnode\.so",
+            r"nodejs\d*(-current|-lts-\w+)?|libnode\d+",
+        ),
+        (
+            r"its virtual environment|built for cpython-|bad magic number in|undefined symbol: _?Py|libpython3",
+            r"python3?(\.?\d+)?(-minimal|-base)?",
+        ),
+        (r"compiled with module API|require a PHP version", r"php[\d.]*(-common|-cli|-fpm)?"),
+        (r"incompatible library version|libruby|Your Ruby version is", r"(lib)?ruby[\d.]*"),
+        (r"Perl API version|perl binaries are mismatched", r"perl(-base)?"),
+        (r"Unsupported class file major version|InaccessibleObjectException", r".*(jre|jdk)(-headless)?"),
+    )
+}
 #: For each language: how its interpreter or one of its errors is recognised, and the names of its packages.
 _RUNTIMES = {
     re.compile(sign): re.compile(names)
@@ -66,18 +84,27 @@ def rank(rows: Iterable[str], packages: Mapping[str, str], clue: SavedEvidence |
     modules = {_folded("".join(match)) for match in _MODULE.findall(line)}
     missed = [name for name in changed if (of := _OF_MODULE.fullmatch(name)) and _folded(of[1]) in modules]
     missed += [name for name, sign in _DATA.items() if name in changed and sign.search(line)]
+    # Such an error often has several lines, of which the decisive one is only the first.
+    text = clue.text if clue else ""
+    outgrown = [names for sign, names in _INTERPRETERS.items() if sign.search(text)]
+    missed += [name for name in changed if any(names.fullmatch(name) for names in outgrown)]
     pairs = [(why, value) for why, _, value in (row.partition(" ") for row in rows)]
     if missed:  # a path in such an error is only the place at which the module or the data was needed
         pairs = [("logged" if why == "named" else why, value) for why, value in pairs]
     pairs += [("named", name) for name in missed]
-    seen = " ".join([clue.text if clue else "", *(value for why, value in pairs if why == "program")])
+    seen = " ".join([text, *(value for why, value in pairs if why == "program")])
     languages = [names for sign, names in _RUNTIMES.items() if sign.search(seen)]
-    pairs += [("runtime", name) for name in changed if any(names.match(name) for names in languages)]
+    of_language = [name for name in changed if any(names.match(name) for names in languages)]
+    pairs += [("runtime", name) for name in sorted(of_language, key=_is_interpreter, reverse=True)]
     found: dict[str, Suspect] = {}
     for why in REASONS if clue else _WITHOUT_CLUE:
         for name in (changed[owner] for reason, owner in pairs if reason == why and owner in changed):
             found.setdefault(name, Suspect(name=name[:255], version=packages[name][:255], why=why))
     return list(found.values())[:MAX_SUSPECTS]
+
+
+def _is_interpreter(package: str) -> bool:
+    return any(names.fullmatch(package) for names in _INTERPRETERS.values())
 
 
 def _paths(clue: SavedEvidence | None) -> Iterator[str]:

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 #: Before the name of a program that Supervisor runs.
 SUPERVISED = "supervisor:"
 _SECONDS = {"ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86_400}
+_TIMESTAMP = "%a %Y-%m-%d %H:%M:%S UTC"
 #: Jobs that lose nothing by a reboot.
 _HOUSEKEEPING = re.compile(r"systemd-|man-db|fstrim|e2scrub|[pm]locate|phpsessionclean|fwupd|motd|dnf-makecache|nanny-")
 #: The states of Supervisor, as those of systemd.
@@ -117,8 +118,8 @@ def _of_systemd(row: dict[str, str]) -> Unit:
         restarts=number(row["restarts"]),
         failures=number(row["failures"].strip()),
         pid=number(row["pid"]),
-        started=_time(row["started"]),
-        ended=_time(row["ended"]),
+        started=seconds_of(row["started"], _TIMESTAMP),
+        ended=seconds_of(row["ended"], _TIMESTAMP),
         exit_status=number(row["status"]),
         start_timeout=sum(int(n) * _SECONDS[word] for n, word in re.findall(r"(\d+)(ms|min|s|h|d)\b", row["timeout"])),
         restarts_itself=row["restart"] not in ("", "no"),
@@ -130,8 +131,9 @@ def _of_systemd(row: dict[str, str]) -> Unit:
     )
 
 
-def _time(text: str) -> float:
+def seconds_of(text: str, form: str = "%Y-%m-%d %H:%M:%S") -> float:
+    """Return a time in UTC that a target has printed as seconds since 1970; 0 for anything else."""
     try:
-        return datetime.strptime(text, "%a %Y-%m-%d %H:%M:%S UTC").replace(tzinfo=UTC).timestamp()
+        return datetime.strptime(text, form).replace(tzinfo=UTC).timestamp()
     except ValueError:
         return 0

@@ -111,3 +111,37 @@ def test_an_error_from_before_a_repair_is_quoted_only_if_it_may_still_hold(
     (found,) = evidence.of_services(context, before, logged(afterwards), [finding])
     assert ("cgi" in found.evidence.line) == quoted
     assert ("cgi" in found.evidence.text) == quoted
+
+
+@pytest.mark.parametrize("of_server", ["Failed opening the temp RDB file: Read-only file system", ""])
+def test_failed_server_leads_before_the_stack_trace_of_its_client(of_server: str) -> None:
+    failing = ["shop.service", "redis.service"]
+    rows = ["port tcp/6379 127.0.0.1 redis-server redis.service", "end a"]
+    findings = [
+        loss(Item("service", "shop.service", "running"), "changed", "logs errors", "weak", 0),
+        loss(Item("answer", "Redis", "", unit="redis.service"), "changed", "refuses", "firm", 0),
+    ]
+    servers = evidence.failed_servers(Look(profile_rows=rows), findings)
+    found = [said("shop.service", "ResponseError: unknown command"), said("redis.service", of_server)]
+    ordered = evidence.in_order(found, failing, servers)
+    assert evidence.trail(ordered, failing, [], servers).units == ["redis.service"]
+
+
+def test_failed_server_that_only_misses_its_database_does_not_lead() -> None:
+    failing = ["shop.service", "db.service"]
+    found = [said("shop.service", "OSError: could not connect to the server"), said("db.service", "FATAL: bad page")]
+    ordered = evidence.in_order(found, failing, ["shop.service"])
+    assert evidence.trail(ordered, failing, [], ["shop.service"]).units == ["db.service"]
+
+
+@pytest.mark.parametrize(
+    ("text", "runtime"),
+    [
+        ("Error: The module '/opt/shop/a.node'\nwas compiled against a different Node.js version using", "nodejs"),
+        ("its virtual environment /opt/shop has its modules for python3.11", "python3"),
+    ],
+)
+def test_runtime_with_another_abi_is_the_first_suspect(text: str, runtime: str) -> None:
+    changed = dict.fromkeys(("shop", "python3-six", "node-gyp", "nodejs", "python3"), "2")
+    clue = SavedEvidence(subject="shop.service", text=text, line=text.splitlines()[0])
+    assert suspects.rank(["named shop", "unit shop"], changed, clue)[0].name == runtime

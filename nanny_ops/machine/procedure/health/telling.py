@@ -1,0 +1,84 @@
+"""Find the services that log an error of which one line is enough, such as a missing module; see ``telling.sh``."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from nanny_ops.diagnosis.profile import Item
+from nanny_ops.machine.procedure.health.course import Course
+from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding, loss
+from nanny_ops.machine.procedure.health.log_file import is_log_of
+from nanny_ops.machine.procedure.health.look import Look, TellingError
+
+#: Seconds between two lines which show that an error is not only logged at a start.
+REPEATED = 10
+_WORDS = {
+    "abi": "a part of it does not fit its runtime",
+    "library": "a library or a symbol is missing",
+    "module": "a module is missing",
+    "migration": "a migration has failed",
+    "schema": "its database does not have what it expects",
+}
+#: A database logs the wrong queries of its clients, also those with which a good migration probes for a table.
+_DATABASE = re.compile(r"postgres|mariadb|mysql")
+
+
+def find(course: Course, now: Look) -> Iterator[Finding]:
+    """Yield a finding for each telling error that a service has logged since the patch, and never before."""
+    before = course.before
+    for error in now.telling_in_journal:
+        if _is_new_in_journal(course, now, error) and _counts(before, error.source, error):
+            yield _finding(error.source, error)
+    services = [item.name for item in before.served.items if item.kind == "service" and item.works]
+    for error in now.telling_in_files:
+        name = next((name for name in services if is_log_of(name, error.source)), "")
+        if name and _is_new_in_file(course, now, error) and _counts(before, name, error):
+            yield _finding(name, error)
+
+
+def _is_new_in_journal(course: Course, now: Look, error: TellingError) -> bool:
+    before = course.before
+    old = before.find(error.source)
+    unit = now.find(error.source)
+    if old is None or unit is None or not (old.is_up or old.on_demand):
+        return False
+    # A process that met a half-installed update, and was replaced before the watch, says nothing about its successor.
+    watched_since = course.first.time if course.first else now.time
+    if error.last < min(unit.started, watched_since):
+        return False
+    begins = now.journal_begins.get(error.source, 0)
+    if begins and begins <= (old.started or before.time) + 1:
+        return True
+    # The journal has lost the previous start, and the service may log this line at each start.
+    return error.last - error.first >= REPEATED and not before.errors.get(error.source)
+
+
+def _is_new_in_file(course: Course, now: Look, error: TellingError) -> bool:
+    before = course.before
+    path = error.source
+    if path not in before.logs and not before.has_telling:  # an earlier release has listed fewer files
+        return False
+    size_before = before.logs.get(path, 0)
+    was_rotated = now.logs.get(path, 0) < size_before
+    if error.first < size_before and not was_rotated:
+        return False
+    if now.boot == before.boot:
+        return True
+    # A file has no times that could be read, and its lines from before the boot may be of a half-installed update.
+    return error.last >= (course.first or now).logs.get(path, 0)
+
+
+def _counts(before: Look, name: str, error: TellingError) -> bool:
+    if error.kind == "schema" and _DATABASE.match(name):
+        return False
+    # The request of the look before the patch may have been the first ever to meet an old fault.
+    had_failing_page = any(state.startswith("500") for state in before.pages.values())
+    listens = any(item.unit == name and item.kind in ("port", "socket") for item in before.served.items)
+    return error.kind in _WORDS and not (had_failing_page and listens)
+
+
+def _finding(name: str, error: TellingError) -> Finding:
+    # Only the evidence quotes the line, since the node's policy may forbid that.
+    predicate = f"logs an error that it never had: {_WORDS[error.kind]}"
+    item = Item("service", name, "running", unit=name)
+    return replace(loss(item, "changed", predicate, "weak", ONCE_MORE), line=error.line)

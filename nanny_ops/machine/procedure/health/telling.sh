@@ -1,0 +1,115 @@
+# shellcheck shell=sh disable=SC2016
+# Find the errors of which one line is enough, since no wait mends them. telling.py decides which of them count.
+# A lost connection is not among them: any restart of a database causes that. Follows log_files.sh.
+#
+# A line has a kind and its pattern, in lower case. A pattern ends before the name of what is missing, or includes that
+# name, because the match and the word after it tell one error from another.
+patterns=$(cat <<'END'
+abi node_module_version|compiled against a different node|did not self-register|err_dlopen_failed
+abi invalid elf header|wrong elf class|exec format error|bad interpreter
+abi bad magic number in '|may indicate binary incompatibility|was compiled using numpy
+abi compiled with module api|requires? a php version|incompatible library version|your ruby version is
+abi perl api version|perl binaries are mismatched|you must install or update [.]net
+abi unsupportedclassversionerror:|unsupported class file major version|inaccessibleobjectexception:
+library [^ ]+: cannot open shared object file|error loading shared library|undefined symbol:|[^ ]+: symbol not found
+library version .[a-z]+_[0-9.]+. not found|unable to load (dynamic|shared) library|unsatisfiedlinkerror:|dllnotfoundexception:
+module no module named|cannot import name|module [^ ]+ has no attribute|distributionnotfound: the|no package metadata was found for
+module cannot find (module|package) ['"]|err_require_esm|err_package_path_not_exported|does not provide an export named
+module could not locate the bindings file|cannot load such file --|bundler::gemnotfound|can't locate [^ ]+ in @inc
+module noclassdeffounderror:|classnotfoundexception:|nosuch(method|field)error:|abstractmethoderror:
+module call to undefined (function|method)|(class|interface|trait) ['"][^ ]+ not found|failed opening required|could not find driver
+module could not load file or assembly|missingmethodexception:|typeloadexception:
+migration migrations? ([^ ]+ )?failed|(failed|unable) to (run|apply|execute) ([a-z]+ )?migration|failed to migrate
+migration error (running|applying|during) ([a-z]+ )?migration|unapplied migration|(pending)?migration(error|exception)
+migration can't locate revision|dirty database version|flyway[a-z]*exception
+schema no such (column|table):|unknown column|invalid column name|has no column named|table [^ ]+ doesn't exist
+schema (column|relation) [^ ]+ (of relation [^ ]+ )?does not exist|database disk image is malformed
+END
+)
+any_pattern=$(printf '%s\n' "$patterns" | cut -d ' ' -f 2-)
+# The function sets "kind" and "key" for a telling line. Not telling is what a program calls harmless itself; what PAM,
+# MariaDB and passlib log after a good upgrade; a missing driver for a graphics card; and what a stranger causes by
+# calling a file of WordPress directly.
+matcher='
+    BEGIN {
+        count = split(ENVIRON["PATTERNS"], pattern, "\n")
+        for (i = 1; i <= count; i++) { kinds[i] = pattern[i]; sub(/ .*/, "", kinds[i]); sub(/^[a-z]* /, "", pattern[i]) }
+    }
+    function is_telling(line,    i, text, head, rest) {
+        text = tolower(substr(line, 1, 1000))
+        for (i = 1; i <= count; i++) if (match(text, pattern[i])) break
+        if (i > count) return 0
+        kind = kinds[i]; key = substr(text, RSTART, RLENGTH)
+        head = substr(text, 1, RSTART - 1); rest = substr(text, RSTART + RLENGTH)
+        if (match(rest, /^ ?[^ ]+/)) key = key substr(rest, 1, RLENGTH)
+        gsub(/[0-9]+/, "0", key); gsub(/\t/, " ", key)
+        if (text ~ /php startup: /) return 1
+        if (head ~ /(^|[^a-z_\/.])(warn|warning|wrn|notice|info|inf|debug|dbg)([^a-z_\/.]|$)|[a-z]warning: /) return 0
+        if (text ~ /optional|falling back|fall(s )?back to|skipping|ignoring|migrations? failed: 0|(^| )0 migrations? failed/) return 0
+        return text !~ /pam unable to dlopen|libcuda|libcudnn|libnv|__about__|table .(mysql|sys|performance_schema)\.|(undefined function|not found).* in [^ ]*\/wp-/
+    }
+    function quoted(line) { gsub(/\033\[[0-9;]*m/, "", line); gsub(/[\t\r]/, " ", line); return substr(line, 1, 400) }'
+export PATTERNS="$patterns"
+candidates() { grep -a -i -E -e "$any_pattern" "$@"; }
+# Print the rows whose key is not in the earlier log, which is on stdin; a row loses its key, the first field.
+unless_known() { # rows
+    candidates | ROWS=$1 awk "$matcher"'
+        is_telling($0) { known[key] = 1 }
+        END {
+            total = split(ENVIRON["ROWS"], rows, "\n")
+            for (n = 1; n <= total; n++) {
+                at = index(rows[n], "\t")
+                if (!(substr(rows[n], 1, at - 1) in known) && ++printed <= 2) print substr(rows[n], at + 1)
+            }
+        }'
+}
+
+# Print each new error of a service with the times of its first and last line, and how far the service's journal reaches
+# back. The earlier journal is read only for a service with such a line, so it can be read as a whole.
+telling_in_journal() { # the time of the patch
+    # Left out are the services that log what strangers, containers, guests or this check have said.
+    found=$(TZ=UTC timeout 8 journalctl -q -a -o with-unit --no-hostname --since "@$1" | candidates | awk "$matcher"'
+        { unit = $5; sub(/(\[[0-9]+\])?:$/, "", unit); line = substr($0, index($0, $5) + length($5) + 1) }
+        unit !~ /^[A-Za-z0-9:_.@-]+\.service$/ || unit ~ /^(ssh|systemd-|user@|nanny-|qemu-g|pve|libvirt|docker|containerd|fail2ban|crowdsec)/ { next }
+        is_telling(line) {
+            id = unit "\t" key
+            if (!(id in first)) { if (errors[unit]++ >= 30) next; order[++total] = id; first[id] = $2 " " $3; said[id] = quoted(line); sort[id] = kind }
+            last[id] = $2 " " $3
+        }
+        END { for (n = 1; n <= total; n++) { id = order[n]; split(id, part, "\t")
+            print id "\ttelling_journal\t" part[1] "\t" sort[id] "\t" first[id] "\t" last[id] "\t" said[id] } }')
+    for unit in $(printf '%s\n' "$found" | cut -f 1 | sort -u | head -n 4); do
+        oldest=$(timeout 2 journalctl -q -o short-unix -u "$unit" | head -n 1 | cut -d . -f 1)
+        rows=$(printf '%s\n' "$found" | awk -F '\t' -v unit="$unit" '$1 == unit' | cut -f 2-)
+        # The row "journal_begins" is missing if there was no time to read all of it.
+        { { timeout 5 journalctl -q -a -r -o cat -u "$unit" --until "@$1" && printf 'journal_begins\t%s\t%.12s\n' "$unit" "$oldest" >&3; } |
+            unless_known "$rows"; } 3>&1
+    done
+}
+
+# Print each error near the end of a log file that neither the rest of the file nor its older copies have, with the
+# places of its first and last line.
+telling_in_files() { # the time of the patch
+    minutes=$((($(date +%s) - $1) / 60 + 1)) until=$(($(date +%s) + 10)) files=0
+    log_files -mmin "-$minutes" -size +0 | while read -r file; do
+        if [ $files -ge 6 ] || [ "$(date +%s)" -ge $until ]; then break; fi
+        size=$(stat -c %s "$file") || continue
+        start=$((size > 200000 ? size - 200000 : 0))
+        tail -c "+$((start + 1))" "$file" | candidates -q || continue
+        rows=$(tail -c "+$((start + 1))" "$file" | head -c 200000 | tr '\0' ' ' | FILE=$file awk -v at=$start "$matcher"'
+            is_telling($0) {
+                if (!(key in first)) { order[++total] = key; first[key] = at; said[key] = quoted($0); sort[key] = kind }
+                last[key] = at
+            }
+            { at += length($0) + 1 }
+            END { for (n = total; n > 0 && n > total - 30; n--) { key = order[n]
+                printf "%s\ttelling_file\t%s\t%s\t%.0f\t%.0f\t%s\n", key, ENVIRON["FILE"], sort[key], first[key], last[key], said[key] } }')
+        [ -n "$rows" ] || continue
+        files=$((files + 1)) name=${file##*/}
+        {
+            timeout 3 head -c $start "$file"
+            timeout 3 find "${file%/*}/" -maxdepth 1 -type f -name "${name%%[-._0-9]*}*" ! -mmin "-$minutes" \
+                \( -name '*.gz' -exec gzip -dc {} \; -o -exec cat {} \; \)
+        } | unless_known "$rows"
+    done
+}

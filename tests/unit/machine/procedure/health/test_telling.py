@@ -1,0 +1,114 @@
+"""Errors of which one line is enough, and errors that come slowly."""
+
+import gzip
+import os
+import subprocess
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.patch_scripts.assembled import compact
+from tests.support.processes import TIME_LIMIT
+from tests.support.shells import SHELLS, path_for
+from tests.unit.machine.procedure.health.test_judgement import PATCH
+from tests.unit.machine.procedure.health.test_serving import OLD, server, watch
+
+each_shell = pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
+WHOLE = f"journal_begins\tapp.service\t{PATCH - 90_000}"
+LOG = "/var/log/app/app.log"
+KINDS = {
+    "NODE_MODULE_VERSION 108. This version of Node.js requires": "abi",
+    "java.lang.UnsupportedClassVersionError: Main has been compiled by a more recent version": "abi",
+    "ImportError: libssl.so.1.1: cannot open shared object file: No such file or directory": "library",
+    "app: /lib/libc.so.6: version `GLIBC_2.38' not found (required by app)": "library",
+    "PHP Warning:  PHP Startup: Unable to load dynamic library 'redis.so'": "library",
+    "ModuleNotFoundError: No module named 'cgi'": "module",
+    "Error: Cannot find module 'express'": "module",
+    "app.rb:1:in `require': cannot load such file -- pg (LoadError)": "module",
+    'PHP Fatal error:  Uncaught Error: Class "Redis" not found in /opt/app/index.php:3': "module",
+    "[E] Migration failed: duplicate key": "migration",
+    "sqlite3.OperationalError: no such column: users.locale": "schema",
+    'error: column "locale" of relation "users" does not exist': "schema",
+    "OperationalError: connection to server failed: Connection refused": "",
+    "FATAL: terminating connection due to administrator command": "",
+    "WARNING: No module named 'uvloop'": "",
+    "No module named 'ujson', falling back to json": "",
+    "PAM unable to dlopen(pam_lastlog.so): /usr/lib/security/pam_lastlog.so: cannot open shared object file": "",
+    "PHP Fatal error:  Uncaught Error: Call to undefined function add_action() in /var/www/wp-includes/a.php:9": "",
+}
+
+
+def run(its_shell: list[str], command: str, *arguments: object) -> list[str]:
+    script = compact(Path(shell.__file__).with_name("telling.sh").read_text() + command)
+    argv = [*its_shell, "-c", script, "test", *map(str, arguments)]
+    done = subprocess.run(argv, env={"PATH": path_for(its_shell)}, capture_output=True, timeout=TIME_LIMIT, check=False)
+    return done.stdout.decode().splitlines()
+
+
+@pytest.mark.process
+@each_shell
+def test_lines_of_each_runtime_are_telling_and_noise_is_not(its_shell: list[str]) -> None:
+    command = """printf '%s\\n' "$@" | awk "$matcher"'{ print (is_telling($0) ? kind : "") }'"""
+    assert dict(zip(KINDS, run(its_shell, command, *KINDS), strict=True)) == KINDS
+
+
+@pytest.mark.process
+@each_shell
+def test_error_in_a_file_is_left_out_if_a_rotated_copy_has_it(tmp_path: Path, its_shell: list[str]) -> None:
+    rotated = tmp_path / "app.log.2.gz"
+    rotated.write_bytes(gzip.compress(b"[pid 7] No module named 'old' in request 12\n"))
+    os.utime(rotated, (1, 1))
+    (tmp_path / "app.log").write_text("up\nNo module named 'new'\n[pid 8] No module named 'old' in request ab\n")
+    command = 'folder=$1; log_files() { echo "$folder/app.log"; }; telling_in_files "$2"'
+    (error,) = Look(profile_rows=[], rows=run(its_shell, command, tmp_path, int(time.time()))).telling_in_files
+    assert error.line == "No module named 'new'"
+    assert error.first == len("up\n")
+
+
+def logged(first: int, last: int) -> str:
+    times = [datetime.fromtimestamp(PATCH + at, UTC).strftime("%Y-%m-%d %H:%M:%S") for at in (first, last)]
+    return "\t".join(["telling_journal", "app.service", "module", *times, "No module named 'cgi'"])
+
+
+def in_file(place: int) -> str:
+    return f"telling_file\t{LOG}\tmodule\t{place}\t{place}\tNo module named 'cgi'"
+
+
+def slow(at: float, until: float = 900) -> str:
+    """Return the row of a service that logs an error every 15 seconds."""
+    last = int(min(at, until)) // 15 * 15
+    return f"error_times\tapp.service\t{PATCH + last - 30 if last > 30 else ''}\t{PATCH + last}"
+
+
+CASES = {
+    "one line after the restart": (lambda at: [logged(1, 1), WHOLE] if at else [], "degraded"),
+    "a line of the replaced process": (lambda at: [logged(-5, -5), WHOLE], "healthy"),
+    "a line that a lost start may have had": (lambda at: [logged(1, 1)], "healthy"),
+    "a repeated line in a short journal": (lambda at: [logged(1, 16)], "degraded"),
+    "a new line in its file": (lambda at: [f"log\t{LOG}\t900", in_file(500)], "degraded"),
+    "an old line in its file": (lambda at: [f"log\t{LOG}\t900", in_file(499)], "healthy"),
+    "other errors every 15 s": (lambda at: [slow(at)], "degraded"),
+    "other errors for 90 s": (lambda at: [slow(at, until=90)], "healthy"),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_watch_counts_new_telling_errors_and_lasting_slow_ones(case: str) -> None:
+    rows, result = CASES[case]
+    before = server(-20, rows=[f"log\t{LOG}\t500"], **OLD)
+    assert watch(before, lambda at: server(at, rows=rows(at)))[0] == result
+
+
+def test_slow_errors_that_only_the_looks_cause_do_not_count() -> None:
+    looks = [0.0, 0.0, 0.0]
+
+    def guest(at: float) -> Look:
+        row = f"error_times\tapp.service\t{PATCH + int(looks[-3])}\t{PATCH + int(looks[-1])}"
+        looks.append(at)
+        return server(at, rows=[row])
+
+    assert watch(server(-20, **OLD), guest)[0] == "healthy"
