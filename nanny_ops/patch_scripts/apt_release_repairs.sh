@@ -8,11 +8,16 @@ unrepaired=''
 
 list_repairs() {
     for file in "$repairs"/*; do
-        case $file in *~ | *.bak | *.disabled | *.dpkg-*) continue ;; esac
+        # The copies that editors, admins and package managers leave behind.
+        case $(printf '%s' "${file##*/}" | tr '[:upper:]' '[:lower:]') in
+            *~ | \#*\# | *.disabled | *.bak | *.bak[-._0-9]* | *.backup | *.orig | *.old | *.save | *.save.[0-9]* | *.rej | *.swp | *.tmp) continue ;;
+            *.dpkg-* | *.ucf-*) continue ;;
+        esac
         if [ -f "$file" ] || [ -L "$file" ]; then printf '%s\n' "$file"; fi
     done
 }
 is_of_root() { [ -n "$(find -L "$1" -prune -user root ! -perm -002 \( ! -perm -020 -o -group root \))" ]; }
+has_mark() { case $(head -c 3 "$1" | od -A n -t x1 | tr -d ' ') in efbbbf | fffe* | feff*) ;; *) return 1 ;; esac; }
 # Print why a repair cannot run, if so. It runs as root, so only root may be able to change it.
 repair_flaw() { # file
     if [ ! -f "$1" ]; then
@@ -21,6 +26,8 @@ repair_flaw() { # file
         echo "it is not executable; use 'chmod +x', or end its name with .disabled"
     elif real=$(readlink -f "$1") && ! { is_of_root "$real" && is_of_root "${real%/*}/" && is_of_root "$repairs" && is_of_root "${repairs%/*}"; }; then
         echo 'another user than root may change it or its folder'
+    elif has_mark "$1"; then
+        echo 'it begins with a byte order mark, so its interpreter is not found; save it as UTF-8 without that mark'
     elif head -n 1 "$1" | grep -q "^#!.*$(printf '\r')"; then
         echo 'its lines end with CRLF, so its interpreter is not found; save it with LF'
     fi

@@ -174,6 +174,7 @@ def test_repairs_run_when_dpkg_stops_and_once_more_with_all_packages_in_place(gu
     guest.prepare("10-lib", "touch /etc/nanny-demo-lib.new")
     guest.prepare("20-new", "echo run >>/root/runs; dpkg-query -W nanny-demo-new")
     guest.prepare("30-old.disabled", "exit 1")
+    guest.prepare("20-new.orig", "exit 1")
     planned = guest.download()
     code, changed, notes = guest.run("--no-refresh")
     assert (code, changed, notes.interrupted) == (0, planned, None), guest.root.said
@@ -195,6 +196,13 @@ def test_a_repair_that_cannot_run_refuses_the_download(guest: Guest, mode: int, 
     guest.prepare("mail", "true", mode)
     assert guest.run("--download-only")[0] == REFUSES
     assert f"the repair {REPAIRS}/mail cannot run: {words}" in guest.root.said
+
+
+def test_a_repair_with_a_byte_order_mark_refuses_the_download(guest: Guest) -> None:
+    guest.prepare("mail", "true")
+    guest.root.write(f"{REPAIRS}/mail", "\N{BYTE ORDER MARK}#!/bin/sh\ntrue\n")  # it keeps its mode
+    assert guest.run("--download-only")[0] == REFUSES
+    assert "it begins with a byte order mark" in guest.root.said
 
 
 def test_an_installation_is_resumed_after_a_repair_by_hand_and_reports_all_its_changes(guest: Guest) -> None:

@@ -16,6 +16,7 @@ from tests.support.shells import SHELLS, path_for
 from tests.support.tree import ROOT
 
 NOBODY = 65534
+MARKED = "it begins with a byte order mark, so its interpreter is not found; save it as UTF-8 without that mark"
 
 
 @pytest.fixture
@@ -48,10 +49,12 @@ def test_each_check_gives_its_code_and_first_line_or_why_it_cannot_run(checks: P
     add(checks, "seven", "#!/bin/sh\necho down; exit 7\n")
     add(checks, "silent", "#!/bin/sh\nexit 1\n")
     add(checks, "from-windows", "#!/bin/sh\r\nexit 0\r\n")
+    add(checks, "marked", "\N{BYTE ORDER MARK}#!/bin/sh\nexit 0\n")
+    add(checks, "marked-forgotten", "\N{BYTE ORDER MARK}#!/bin/sh\n", 0o644)
     add(checks, "forgotten", "#!/bin/sh\n", 0o644)
     add(checks, "open", "#!/bin/sh\n", 0o757)
     os.chown(add(checks, "foreign", "#!/bin/sh\n"), NOBODY, NOBODY)
-    for name in ("README", "old.dpkg-old", "off.disabled"):
+    for name in ("README", "old.dpkg-old", "off.disabled", "a.orig", "a.OLD", "a.save.1", "a.ucf-old", "#a#"):
         add(checks, name, "exit 2\n", 0o644 if name == "README" else 0o755)
     (checks / "linked").symlink_to("/bin/true")
     (checks / "dangling").symlink_to("/missing")
@@ -63,6 +66,8 @@ def test_each_check_gives_its_code_and_first_line_or_why_it_cannot_run(checks: P
         "linked": (0, ""),
         "from-windows": (3, "its lines end with CRLF, so its interpreter is not found; save it with LF"),
         "forgotten": (3, "it is not executable; use 'chmod +x', or end its name with .disabled"),
+        "marked": (3, MARKED),
+        "marked-forgotten": (3, "it is not executable; use 'chmod +x', or end its name with .disabled"),
         "open": (3, "another user than root may change it or its folder"),
         "foreign": (3, "another user than root may change it or its folder"),
         "dangling": (3, "it is a link to a file that is missing"),
