@@ -57,6 +57,7 @@ CHECKS = {
     "strongswan": "The old daemon of strongSwan may be removed as unneeded.",
     "mariadb": "The new MariaDB cannot recover from a crash of the old one.",
     "dovecot": "Dovecot 2.4 cannot read the old configuration.",
+    "pdns-recursor": "PowerDNS Recursor no longer reads settings in the old style.",
     "rabbitmq": "RabbitMQ has no upgrade path.",
     "i386": "The new release has no kernel for i386.",
     "samba-ad-dc": "A Samba domain controller needs the package samba-ad-dc.",

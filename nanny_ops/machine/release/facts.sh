@@ -50,6 +50,15 @@ if has debconf-show && [ -e /boot/grub/i386-pc/core.img ]; then
 fi
 awk '$1 !~ /^#/ && $4 ~ /(^|,)(plain|swap|tmp)(,|=|$)/ && $3 !~ /random$/ && ($4 !~ /cipher=/ || $4 !~ /hash=/) { print $1 }' /etc/crypttab | tagged plain_crypt
 grep -r -l -s -i -E '^(olc)?TLSCipherSuite' /etc/ldap/slapd.conf /etc/ldap/slapd.d | tagged slapd_ciphers
+# The upgrade replaces an unchanged recursor.conf of PowerDNS, and removes recursor.lua. A recursor.yml counts before all.
+if [ -f /etc/powerdns/recursor.conf ] && [ ! -e /etc/powerdns/recursor.yml ]; then
+    shipped=$(dpkg-query -W -f='${Conffiles}\n' pdns-recursor)
+    for file in /etc/powerdns/recursor.conf /etc/powerdns/recursor.d/*.conf /etc/powerdns/recursor.lua; do
+        case $file in *.lua) setting='^[[:space:]]*[A-Za-z]' ;; *) setting='^[[:space:]]*[a-z][a-z0-9-]*[[:space:]]*\+?=' ;; esac
+        grep -q -s -E "$setting" "$file" || continue
+        printf '%s\n' "$shipped" | grep -q -F " $file $(md5sum <"$file" | cut -c 1-32)" || echo "$file" | tagged old_recursor
+    done
+fi
 # Debian 13 keeps the names of zone.tab and of UTC, and only a few others.
 timeout 20 grep -r -s -I -i -o -E "^[^#;]*(time[-_]?zone|\<TZ|_TZ)[\"' ]*[=: ][\"' ]*[A-Z][A-Za-z0-9_/+-]+" /etc /var/spool/cron \
     /var/lib/postgresql/*/*/postgresql.auto.conf | head -n 200 | while IFS= read -r line; do

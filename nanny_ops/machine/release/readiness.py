@@ -74,7 +74,7 @@ def _debian(target: Target, system: Facts, known: ReadinessReport, checks: list[
     checks += apt_checks.of_simulation(system, files, result, trixie.MOVE)
     checks += signing_keys.checks(target, files, result)
     tried = trial.run(target, system, result, deadline - time.monotonic())
-    checks += trial.checks(tried)
+    checks += trial.checks(tried, explained=trixie.explained(system))
     checks += trixie.checks(system, result.removals, result.installs, boots=boots, trials=tried)
     removals = [plain(name)[:255] for name in result.removals[:MAX_REMOVALS]]
     size = result.download_bytes or 0

@@ -5,7 +5,7 @@ import time
 from nanny_ops.errors import GuestLeftStopped, MachineError, ProxmoxError, ProxmoxUnreachable
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
-from nanny_ops.machine.procedure import preflight
+from nanny_ops.machine.procedure import next_boot, preflight
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -35,6 +35,7 @@ def reboot(context: JobContext) -> str:
     if context.pve is None:
         raise StepFailed(Outcome.NOT_REBOOTED, f"Proxmox VE cannot be reached: {context.no_pve}")
     if not context.journal.facts.rebooted:
+        _require_next_boot(context, context.pve)
         try:
             _restart_patiently(context, context.pve)
         except ProxmoxError as error:
@@ -46,6 +47,15 @@ def reboot(context: JobContext) -> str:
         reason = "The guest was rebooted, and HA has started it on another node, where it was not checked."
         raise StepFailed(Outcome.TARGET_LOST, reason, end=StepEnd.OUT_OF_SIGHT)
     return _await_boot(context)
+
+
+def _require_next_boot(context: JobContext, pve: PveGuest) -> None:
+    """Raise StepFailed if the next boot of a running VM is not proven."""
+    if context.job.guest != "qemu" or pve.left_in() != "running":
+        return
+    found = next_boot.of_target(context.target)
+    if found.end is not None:
+        raise StepFailed(Outcome.NOT_REBOOTED, found.text)
 
 
 def _restart_patiently(context: JobContext, pve: PveGuest) -> None:

@@ -5,7 +5,7 @@ copy may lack something that the server has, or the configuration may be wrong a
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from nanny_ops.errors import MachineError
@@ -91,10 +91,10 @@ def judge(service: str, rows: Rows) -> ServiceTrial:
     return ServiceTrial(service=service, result="passed")
 
 
-def checks(trials: Sequence[ServiceTrial]) -> Iterator[Check]:
-    """Yield a blocker for each failed trial; that of Dovecot has a check of its own."""
+def checks(trials: Sequence[ServiceTrial], explained: Collection[str] = ("dovecot",)) -> Iterator[Check]:
+    """Yield a blocker for each failed trial, except for the services that a check of their own has ``explained``."""
     for trial in trials:
-        if trial.result == "failed" and trial.service != "dovecot":
+        if trial.result == "failed" and trial.service not in explained:
             text = f"The new version of {trial.service} rejects its configuration. {trial.detail}"
             remedy = "Change that setting now if both versions accept the new form, and check again. Otherwise: "
             yield found("configuration", "blocker", text, remedy + repair("changes it", "configuration"))

@@ -17,7 +17,12 @@ tried() { # unit, command
         return
     fi
     timeout -k 2 60 "$@" >/dev/shm/out 2>/dev/shm/err </dev/null
-    printf '%s\t%s\t%s\t%s' "$release" "$unit" "$*" $?
+    code=$?
+    if [ "$code" = 0 ] && refusal=$(hidden_refusal </dev/shm/err) && [ -n "$refusal" ]; then
+        code=1
+        echo "$refusal" >/dev/shm/err
+    fi
+    printf '%s\t%s\t%s\t%s' "$release" "$unit" "$*" "$code"
     # Some tests print the whole configuration, which may hold secrets, so only their complaints are passed on.
     { tail -n 8 /dev/shm/err; grep -i -E '^/[^ ]*:[0-9]+: |^[^=#]*(error|fatal|fail)' /dev/shm/out | tail -n 4; } |
         cut -c 1-400 | tr '\t' ' ' | awk 'NF { printf "\t%s", $0 } END { print "" }'

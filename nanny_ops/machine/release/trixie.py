@@ -69,6 +69,8 @@ def checks(
     yield from (check for package, check in _BY_PACKAGE.items() if package in facts.states)
     if "dovecot-core" in facts.states:
         yield _dovecot(next((trial for trial in trials if trial.service == "dovecot"), None))
+    if "pdns-recursor" in facts.states and facts.has("old_recursor"):
+        yield _recursor(facts.all("old_recursor"))
     yield from _php(facts, removals, installs)
     yield from _data(facts)
     yield from interpreters.checks(facts)
@@ -77,6 +79,11 @@ def checks(
     if boots:
         yield from _boot(facts, installs)
         yield from _grub(facts)
+
+
+def explained(facts: Facts) -> list[str]:
+    """Return the services whose rejected configuration has a check of its own here."""
+    return ["dovecot", "pdns-recursor"] if facts.has("old_recursor") else ["dovecot"]
 
 
 def _dovecot(trial: ServiceTrial | None) -> Check:
@@ -96,6 +103,19 @@ def _dovecot(trial: ServiceTrial | None) -> Check:
     )
     remedy = f"{first} {repair(deed, 'dovecot')}"
     return found("dovecot", "blocker", text, remedy)
+
+
+def _recursor(files: Sequence[str]) -> Check:
+    text = (
+        "PowerDNS Recursor 5.2 reads its settings as YAML. It would not start, or would start without your old-style "
+        f"settings in {listed(files)}."
+    )
+    first = (
+        "Write the same settings as YAML into /etc/powerdns/recursor.yml, which version 4 ignores, and check again. "
+        "https://doc.powerdns.com/recursor/appendices/yamlconversion.html explains the conversion. Otherwise: "
+    )
+    deed = "writes that file from what the new 'rec_control show-yaml' prints, and restarts pdns-recursor"
+    return found("pdns-recursor", "blocker", text, first + repair(deed, "pdns-recursor"))
 
 
 def _php(facts: Facts, removals: Collection[str], installs: Collection[str]) -> Iterator[Check]:

@@ -32,6 +32,8 @@ def boot(size: int, free: int) -> Rows:
         ({"package": ["rc \tdovecot-core", "ii \tmariadb-server"]}, ["mariadb attention"]),
         ({"cluster": ["15/main", "17/new"]}, ["postgresql attention"]),
         ({"venv": ["/opt/app/venv"], "venv_unfinished": [""]}, ["python-venv attention", "python-venv unknown"]),
+        ({"package": ["ii \tpdns-recursor"], "old_recursor": ["recursor.conf"]}, ["pdns-recursor blocker"]),
+        ({"package": ["rc \tpdns-recursor"], "old_recursor": ["recursor.conf"]}, []),
         ({"architecture": ["i386"]}, ["i386 blocker"]),
         ({"domain_controller": [""], "package": ["ii \tsamba"]}, ["samba-ad-dc blocker"]),
         ({"domain_controller": [""], "package": ["ii \tsamba", "ii \tsamba-ad-dc"]}, []),
