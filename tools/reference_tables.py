@@ -31,7 +31,7 @@ _ENDS = {
     patch_wait.FAILED: "failed, with any outcome that this table does not name",
     patch_wait.TIMED_OUT: "timed out",
     patch_wait.UNKNOWN: "the result is unknown, also if the agent or the control plane was lost on the way",
-    patch_wait.DAMAGED: "the target needs repair",
+    patch_wait.DAMAGED: "the target needs repair; also with the outcome `ok` if the verdict is `degraded`, see above",
 }
 
 

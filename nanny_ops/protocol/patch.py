@@ -14,7 +14,7 @@ from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, opt
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import RepairWait
-from nanny_ops.protocol.updater import UpdaterPlan, is_application
+from nanny_ops.protocol.updater import UpdaterPlan
 from nanny_ops.protocol.verdict import TargetVerdict
 
 Mode = Literal["dry-run", "apply"]
@@ -262,6 +262,9 @@ class PatchOperation(PatchOptions):
     explanation: Explanation | None = None
     #: When the script's output was deleted because of its age, else null.
     outputs_dropped_at: str | None = None
+    #: Whether an order has rebooted its target since, which ends the reboot and the restarts that its report asks for.
+    #: False in lists.
+    rebooted_since: bool = False
     #: Further details of the run; null in lists and if there are none.
     report: PatchReport | None = None
 

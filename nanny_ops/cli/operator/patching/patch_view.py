@@ -20,7 +20,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, Protection, SavedEvidence, Step
 from nanny_ops.protocol.text.clock import now, parse_stamp
-from nanny_ops.protocol.verdict import UPGRADE_REMEDIES, TargetVerdict
+from nanny_ops.protocol.verdict import DOWN, UPGRADE_REMEDIES, TargetVerdict
 from nanny_ops.protocol.watch import END
 
 PACKAGES = {"package": "name", "from": "old_version", "to": "version", "action": "action", "security": "security"}
@@ -90,7 +90,8 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
     packages = [asdict(package) for package in operation.package_list or []]
     show_one({**summary(operation), **({"where": where} if where else {})}, as_json=False)
     if operation.report is not None:
-        _show_report(operation.report, is_explained=bool(operation.verdict and operation.verdict.breakage))
+        is_explained = bool(operation.verdict and operation.verdict.breakage)
+        _show_report(operation.report, is_explained=is_explained, is_rebooted=operation.rebooted_since)
     if packages:
         print()
         show(packages, PACKAGES, as_json=False, title=_title(operation))
@@ -173,7 +174,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "verdict": "\n".join([verdict.level, *judged]) if verdict and judged else None,
         "reason": None if is_reason_said else operation.reason,
         "failure": wait and "\n".join(wait.failure),
-        "what to do": "\n".join(wait.advice(vmid) if wait else operation.advice) or advice(operation, verdict),
+        "what to do": "\n".join(wait.advice(vmid) if wait else _steps(operation)),
         explained: operation.explanation and "\n".join(operation.explanation.lines()),
         "target": kept(operation),
         "exit code": operation.exit_code or None,
@@ -183,6 +184,15 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "ended": f"{moment(operation.finished_at)} UTC" if ended else None,
         "lapses": f"{moment(operation.expires_at)} UTC" if operation.status in {"pending", "delivered"} else None,
     }
+
+
+def _steps(operation: PatchOperation) -> list[str]:
+    """Return the control plane's advice; the remedy follows it for a target that may not be serving."""
+    verdict = operation.verdict
+    if operation.advice and not (verdict and verdict.level in DOWN):
+        return operation.advice
+    remedy = advice(operation, verdict)
+    return [*operation.advice, remedy] if remedy else operation.advice
 
 
 def _what(operation: PatchOperation) -> str:
@@ -204,7 +214,7 @@ def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
     return Outcome(operation.outcome).remedy.replace("ORDER", operation.id).replace("`", "'")
 
 
-def _show_report(report: PatchReport, *, is_explained: bool) -> None:
+def _show_report(report: PatchReport, *, is_explained: bool, is_rebooted: bool) -> None:
     """Print the parts of a job's report that are not empty, except its packages.
 
     If the verdict has explained what broke, the probes and steps that found it are only named.
@@ -219,13 +229,14 @@ def _show_report(report: PatchReport, *, is_explained: bool) -> None:
         "not protected": shield.why_not if shield else None,
         "rolled back": report.rolled_back,
         **(report.rehearsal.facts() if report.rehearsal else {}),
-        "needs a reboot": report.reboot_why or report.reboot_required or None,
+        "rebooted since": is_rebooted or None,
+        "needs a reboot": None if is_rebooted else report.reboot_why or report.reboot_required or None,
         "lost since the patch": None if is_explained else report.changed_services(lost=True),
         "also noticed": report.changed_services(lost=False),
         "services and ports": "as before" if report.service_changes == [] else None,
         **(report.watch.facts() if report.watch else {}),
         "restarted": report.restarted,
-        "to be restarted": report.to_restart(),
+        "to be restarted": None if is_rebooted else report.to_restart(),
         "new files beside": report.conffiles,
         "not refreshed": report.not_refreshed,
         "unhealthy": failures(probe for probe in report.probes if probe.healthy is False),

@@ -1,7 +1,7 @@
 """A row for everything that orders made, from their reports or from the inventory, and never a wrong word about it."""
 
 from dataclasses import asdict, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -187,3 +187,17 @@ def test_only_guests_with_a_known_snapshot_list_are_read() -> None:
 def test_the_snapshot_of_a_rehearsal_is_not_listed_as_foreign(site: Site) -> None:
     site.lists(100, "nanny-rehearsal-d239f087", "nanny-other", maker="patch-unknown")
     assert [row.name for row in site.rows()] == ["nanny-other"]
+
+
+def test_patch_says_whether_its_target_was_rebooted_since(site: Site) -> None:
+    patch = site.operation(site.patch())
+
+    def is_rebooted_after(name: str, **values: object) -> bool:
+        site.write(lambda tx: order_store.add(tx, replace(patch, id=name, kind="reboot", **values)))
+        return site.write(lambda tx: patch_kind._was_rebooted(tx, patch))
+
+    later = site.now + timedelta(minutes=1)
+    assert not is_rebooted_after("earlier", created_at=site.now - timedelta(days=1))
+    assert not is_rebooted_after("of-another", created_at=later, target="lxc:101")
+    assert not is_rebooted_after("failed", created_at=later, outcome="not_rebooted")
+    assert is_rebooted_after("later", created_at=later)

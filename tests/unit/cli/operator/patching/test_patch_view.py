@@ -125,3 +125,20 @@ def test_why_an_order_waits_names_the_agent_and_the_way_out() -> None:
     assert "pve1 has not fetched this order yet (offline, last seen 20 min ago)" in away
     assert "nanny-ops patch cancel patch-1" in away
     assert "never seen" in idle_notice(ORDER, {**agent, "last_seen": None})
+
+
+@pytest.mark.parametrize("rebooted", [False, True])
+def test_reboot_and_restarts_are_asked_for_only_until_the_reboot(
+    capsys: pytest.CaptureFixture[str], rebooted: bool
+) -> None:
+    report = PatchReport(reboot_required=True, services=["nginx.service"])
+    show_order(replace(ENDED, report=report, rebooted_since=rebooted), as_json=False)
+    shown = capsys.readouterr().out
+    assert ("needs a reboot" in shown) is not rebooted
+    assert ("to be restarted" in shown) is not rebooted
+
+
+def test_guest_that_lost_a_service_gets_the_command_for_its_rollback() -> None:
+    verdict = TargetVerdict(level="degraded", reasons=[VerdictReason(code="service_lost")])
+    order = replace(ENDED, outcome="ok", verdict=verdict, advice=["Next: nothing more is done to it until you act."])
+    assert "nanny-ops snapshot rollback 101" in summary(order)["what to do"]
