@@ -43,6 +43,7 @@ class Failure(StrEnum):
     REFUSED = "refused"
     #: The server has ended the connection or sent something else, as one for TLS does.
     CLOSED = "closed"
+    GREETED = "greeted"
 
 
 class Checked(NamedTuple):
@@ -126,7 +127,7 @@ def ask_at(address: str, url: str, seconds: float, *, listens_first: bool = Fals
         try:
             connection.sock = socket.create_connection((address, port), timeout=seconds)
             if listens_first and select.select([connection.sock], [], [], GREETING_SECONDS)[0]:
-                return Checked(f"{url}: the server speaks first.", unanswered)
+                return Checked(f"{url}: the server speaks first.", unanswered, failure=Failure.GREETED)
             if parts.scheme == "https":
                 connection.sock = _unverified().wrap_socket(connection.sock, server_hostname=parts.hostname)
             headers = {"Host": parts.netloc, "User-Agent": USER_AGENT, "Accept": "*/*"}

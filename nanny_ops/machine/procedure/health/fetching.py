@@ -28,7 +28,7 @@ _WANTS_TLS = re.compile(r"HTTPS|TLS|SSL", re.IGNORECASE)
 
 def first(context: JobContext, seen: Look) -> Look:
     """Return the look before the patch with its web ports and their pages. Raises MachineError, StepFailed."""
-    seen = _with_evidence(context, seen)
+    seen = _with_evidence(context, seen, _unknown_ports(seen))
     seen = replace(seen, schemes=_find_schemes(context, seen))
     chosen = pages.choose(seen)
     fronts = _fetch(context, chosen)
@@ -41,15 +41,17 @@ def first(context: JobContext, seen: Look) -> Look:
 def again(context: JobContext, course: Course, seen: Look, *, is_carried: bool) -> Look:
     """Return a look with the present state of the pages that the target had before the patch.
 
-    A port is asked only while it has the same owner, since another program may take the request ill. A carried
-    baseline may be forged, so the evidence, the address and the name of each page then come from this look.
+    A port with another owner needs new evidence, since that program may take the request ill. A carried baseline may
+    be forged, so the evidence, the address and the name of each page then come from this look.
 
     Raises MachineError, StepFailed.
     """
     before = course.before
-    if is_carried:
-        seen = _with_evidence(context, seen)
-    seen = replace(seen, schemes=_kept_schemes(before, seen, needs_evidence=is_carried))
+    doubted = [port for port in _earlier_web_ports(before, seen) if is_carried or _has_new_owner(port, before, seen)]
+    seen = _with_evidence(context, seen, doubted)
+    lost = {port.name for port in doubted if not web_ports.is_likely(port, seen)}
+    schemes = {port.name: pages.scheme_of(port, before) for port in _earlier_web_ports(before, seen)}
+    seen = replace(seen, schemes={name: scheme for name, scheme in schemes.items() if name not in lost})
     chosen = [page for page in _still_served(before, seen, is_carried) if before.pages.get(page.url) != NO_ANSWER]
     kept = {page.url: before.pages[page.url] for page in chosen if _has_refused_again(page, course, seen)}
     chosen = [page for page in chosen if page.url not in kept]
@@ -69,14 +71,14 @@ def _unknown_ports(look: Look) -> list[Item]:
     return [port for port in web_ports.tcp_ports(look) if questions.protocol_of(port, look) is None]
 
 
-def _with_evidence(context: JobContext, look: Look) -> Look:
+def _with_evidence(context: JobContext, look: Look, ports: Sequence[Item]) -> Look:
     """Return a look with the rows of ``http_code.sh``; a process that it does not reach in time is not asked."""
     processes: dict[int, str] = {}
-    for port in _unknown_ports(look):
+    for port in ports:
         listener = web_ports.listener_of(port, look)
         if listener is not None and web_ports.needs_evidence(listener):
-            ports = ",".join(str(one.inner_port) for one in look.listeners if one.pid == listener.pid)
-            processes[listener.pid] = f"{listener.pid} {ports} {listener.unit[:100] or '-'}"
+            numbers = ",".join(str(one.inner_port) for one in look.listeners if one.pid == listener.pid)
+            processes[listener.pid] = f"{listener.pid} {numbers} {listener.unit[:100] or '-'}"
     if not processes:
         return look
     query = shell.query("http_code", *list(processes.values())[:MAX_EXAMINED], seconds=90, max_output=8000)
@@ -97,6 +99,8 @@ def _find_schemes(context: JobContext, look: Look) -> dict[str, str]:
             schemes[page.port.name] = "https"
         elif _state(reply) != NO_ANSWER:
             schemes[page.port.name] = "https" if _redirects_to_tls(page, reply) else "http"
+        elif reply.failure == Failure.GREETED:  # even on a port that is assigned to HTTP
+            schemes[page.port.name] = ""
         elif reply.failure == Failure.CLOSED:
             secure.append(pages.page_at(page.port, "https"))
     for page, reply in zip(secure, _fetch(context, secure), strict=True):
@@ -110,19 +114,16 @@ def _redirects_to_tls(page: Page, reply: Checked) -> bool:
     return reply.location.startswith(pages.page_at(page.port, "https").url)
 
 
-def _kept_schemes(before: Look, now: Look, *, needs_evidence: bool) -> dict[str, str]:
-    """Return the schemes of before the patch, for the ports that still have the same owner."""
-    owners = {port.name: port.unit or port.program for port in web_ports.tcp_ports(before)}
-    schemes = {}
-    for port in web_ports.tcp_ports(now):
-        scheme = (before.schemes or {}).get(port.name)
-        if scheme not in ("http", "https"):
-            continue
-        # An idle service has left its port to systemd.
-        is_same = owners.get(port.name) in (port.unit or port.program, now.activated.get(port.name, "?"))
-        if web_ports.is_likely(port, now) or (is_same and not needs_evidence):
-            schemes[port.name] = scheme
-    return schemes
+def _earlier_web_ports(before: Look, now: Look) -> list[Item]:
+    """Return the open ports that answered a first request before the patch."""
+    schemes = before.schemes or {}
+    return [port for port in web_ports.tcp_ports(now) if schemes.get(port.name) in ("http", "https")]
+
+
+def _has_new_owner(port: Item, before: Look, now: Look) -> bool:
+    """Return whether another service or program has a port; an idle service leaves its own to systemd."""
+    owners = (port.unit or port.program, now.activated.get(port.name))
+    return not any(old.name == port.name and (old.unit or old.program) in owners for old in web_ports.tcp_ports(before))
 
 
 def _still_served(before: Look, now: Look, is_carried: bool) -> list[Page]:

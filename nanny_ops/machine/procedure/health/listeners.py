@@ -74,7 +74,9 @@ def parse_sites(rows: Sequence[str]) -> list[Site]:
                 found.append(Site(name))
             case ["site", name, pid, ports, kind]:
                 found.append(Site(name, number(pid), frozenset(map(number, ports.split())), kind == "alias"))
-    return found
+    # Caddy's saved configuration names each site again, without its ports.
+    placed = {(site.name, site.pid) for site in found if site.ports}
+    return [site for site in found if site.ports or (site.name, site.pid) not in placed]
 
 
 def _address(digits: str) -> str:

@@ -11,7 +11,8 @@
 #
 # What cannot be read in time is left out. Such a port is not asked, and the report says so.
 export LC_ALL=C HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
-cd /proc || exit
+# A simulated guest of the lab must not be given the processes of its host.
+cd "${NANNY_ROOT:-}/proc" || { echo end; exit; }
 containers='' deadline=$(($(date +%s) + 30))
 # Asking an engine that was stopped on purpose would start it through its socket.
 if grep -qsx dockerd "$(cat /var/run/docker.pid)/comm" && ids=$(timeout 10 docker ps -q | head -n 100) && [ -n "$ids" ]; then

@@ -85,7 +85,7 @@ class Look:
     pages: dict[str, str] = field(default_factory=dict)
     #: The first words of each page.
     texts: dict[str, str] = field(default_factory=dict)
-    #: ``http`` or ``https`` for each port that has shown what it speaks, such as ``tcp/3000``; and the pages that ask
+    #: ``http``, ``https`` or nothing for each port that has shown it, such as ``tcp/3000``; and the pages that ask
     #: for their application to be set up. Both are None in a look of an earlier release.
     schemes: dict[str, str] | None = None
     setup_pages: list[str] | None = None

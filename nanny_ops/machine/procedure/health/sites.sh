@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2016,SC2154
+# shellcheck shell=sh disable=SC2016,SC2020,SC2154
 # Read the configuration of a running web server or proxy. It is put before listeners.sh, which describes the rows.
 # Only names and ports leave the target.
 
@@ -147,7 +147,7 @@ BEGIN { folder = ENVIRON["FOLDER"]; read(main) }
 { take($0, "") }'
 
 option_of() { # pattern for the name of an option of the process
-    printf '%s\n' "$arguments" | tr '= ' '[\n*]' | awk -v name="^($1)\$" 'is_next { print; exit } tolower($0) ~ name { is_next = 1 }'
+    printf '%s\n' "$arguments" | tr '= ' '\n\n' | awk -v name="^($1)\$" 'is_next { print; exit } tolower($0) ~ name { is_next = 1 }'
 }
 variable_of() { tr '\0' '\n' <"$pid/environ" | sed -n "s/^$1=//p" | head -n 1; }
 read_with() { # program of awk, and the files that may be the main one

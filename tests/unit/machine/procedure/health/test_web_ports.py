@@ -4,10 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from nanny_ops.control.reports import notes
 from nanny_ops.machine.procedure.health import difference, pages, web_ports
 from nanny_ops.machine.procedure.health.asking import coverage, questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.protocol.patch_report import PatchReport, Watch
 
 CODE, DEVICE = "has\t7\thttp", "has\t7\tdevice"
 
@@ -66,6 +68,12 @@ def test_only_the_application_of_a_guest_is_named_as_unasked() -> None:
     assert coverage.of(look).unasked_applications == ["app.service", "worker.service"]
     asked = replace(look, schemes={"tcp/3000": "http"}, pages={"http://127.0.0.1:3000/": "200,"})
     assert coverage.of(asked).unasked_applications == []
+
+
+def test_the_report_names_an_unasked_application_and_no_system_daemon() -> None:
+    covered = coverage.of(guest(3000))
+    report = PatchReport(watch=Watch(result="healthy", **covered._asdict()))
+    assert notes.of(report, rebooted=False, rechecked=None)["only_running"] == ["app.service"]
 
 
 def test_a_setup_page_is_not_compared_with_the_look_of_an_earlier_release() -> None:
