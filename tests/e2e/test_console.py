@@ -104,7 +104,7 @@ def test_overview_lists_guests_with_security_or_unknown_updates(demo: Demo, page
     assert exposed
     assert set(page.locator("#security tbody a").all_inner_texts()) == exposed
     check_page(page, "overview")
-    unknown = {row["name"] for row in rows if row["state"] == "unknown"}
+    unknown = {row["name"] for row in rows if row["state"] == "unknown" and not row["kept_by"]}
     press(page, f"Updates unknown for {len(unknown)} guests", "link")
     assert set(page.locator("tbody th a").all_inner_texts()) == unknown
 

@@ -104,6 +104,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
         check_arguments(request)
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
+        if not (request.script_id or request.as_shown):  # first, since any other refusal would ask for attention
+            _refuse_left_alone(tx, person, agent, target)
         options.check(tx, request, target.name, agent.team_id)
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
@@ -116,7 +118,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if request.backup_storage == ANY_STORAGE:
             request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
         _refuse_held(request.only, held)
-        script, node_script = _for_node(tx, agent, target, _choose_script(tx, person, agent, target, request.script_id))
+        script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request.script_id))
         spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
         if request.mode == "dry-run" and scheduled_scan.tries_health_check(tx, person, key):
             spec = replace(spec, tries_health_check=True)
@@ -400,32 +402,36 @@ def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: tu
     return spec
 
 
-def _choose_script(tx: Tx, person: Person, agent: Agent, target: Target, script_id: str) -> Script:
+def _refuse_left_alone(tx: Tx, person: Person, agent: Agent, target: Target) -> None:
+    """Raise NoScriptForTarget, with ``kept_by`` in its details, for a guest that something else keeps current."""
+    if (guest := target.guest) is None:
+        return
+    evidence = Evidence(guest.kind, guest.ostype, guest.body, _checked(tx, agent, target))
+    is_daily_check = person.id == scheduled_scan.SCAN_AUTHOR
+    alone = left_alone.from_outside(evidence) if is_daily_check else left_alone.of(evidence)
+    if alone is not None:
+        raise NoScriptForTarget(alone.reason, kept_by=alone.kept_by)
+
+
+def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Script:
     """Return the script that is named, or the shipped one for the target, in a version that its node allows."""
     if script_id:
         return scripts.named(tx, script_id, [agent.team_id])
-    script = scripts.for_families(tx, _system_names(tx, person, agent, target))
-    return scripts.among(tx, script, policies.pinned_scripts(tx, agent))
+    guest, checked = target.guest, _checked(tx, agent, target)
+    if guest is None or (guest.kind == "lxc" and not guest.ostype):
+        names = guest_system.with_checked([agent.platform, agent.platform_family], checked)
+    else:
+        names = guest_system.system_names(Evidence(guest.kind, guest.ostype, guest.body, checked))
+        if guest.kind == "qemu" and not named(names):
+            raise NoScriptForTarget(guest_system.unknown_reason(tx, guest))
+    return scripts.among(tx, scripts.for_families(tx, names), policies.pinned_scripts(tx, agent))
 
 
-def _system_names(tx: Tx, person: Person, agent: Agent, target: Target) -> list[str]:
-    """Return the names by which a script is chosen. Raises NoScriptForTarget, with ``kept_by`` if that is no fault."""
+def _checked(tx: Tx, agent: Agent, target: Target) -> dict[str, Any]:
+    """Return what earlier orders have found on a target."""
     key = patch_status_store.target_key(agent.id, target.name)
     kept = patch_status_store.find(tx, agent.cluster_pk or agent.id, key)
-    checked = kept.body if kept else {}
-    of_node = guest_system.with_checked([agent.platform, agent.platform_family], checked)
-    if (guest := target.guest) is None:
-        return of_node
-    evidence = Evidence(guest.kind, guest.ostype, guest.body, checked)
-    is_daily_check = person.id == scheduled_scan.SCAN_AUTHOR
-    if alone := left_alone.from_outside(evidence) if is_daily_check else left_alone.of(evidence):
-        raise NoScriptForTarget(alone.reason, kept_by=alone.kept_by)
-    if guest.kind == "lxc" and not guest.ostype:
-        return of_node
-    names = guest_system.system_names(evidence)
-    if not named(names):
-        raise NoScriptForTarget(guest_system.unknown_reason(tx, guest))
-    return names
+    return kept.body if kept else {}
 
 
 def _for_node(tx: Tx, agent: Agent, target: Target, script: Script) -> tuple[Script, str]:
