@@ -30,6 +30,7 @@ from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import MAX_SECONDS
 from nanny_ops.protocol.signature import encode
+from nanny_ops.protocol.updater import UpdaterPlan
 from tests.support.steps import CONTAINER, step
 
 SCRIPT = b"#!/bin/sh\n# nanny-ops: dry-run\n"
@@ -356,6 +357,17 @@ def test_images_are_updated_and_removed_only_with_their_own_permission(tmp_path:
     assert make(tmp_path, operations).authorize(prune).snapshots == [replace(doomed, images=[])]
     allowing = make(tmp_path, f"{operations}images = true")
     assert (allowing.authorize(update).images, allowing.authorize(prune)) == (update.images, prune)
+
+
+def test_updaters_run_only_with_their_own_permission_in_a_patch_of_a_guest(tmp_path: Path) -> None:
+    job = replace(APPLY, vmid=101, plan=Plan(), updaters=UpdaterPlan(run=True))
+    assert "nanny-agent allow updaters" in refused(make(tmp_path, "# all patches"), job)[1]
+    listing = replace(job, updaters=UpdaterPlan())
+    assert make(tmp_path, "# all patches").authorize(listing) == listing
+    allowing = make(tmp_path, "updaters = true")
+    assert allowing.authorize(job) == job
+    assert "never on the host" in refused(allowing, replace(job, vmid=None))[1]
+    assert "only in a patch" in refused(allowing, replace(JOB, vmid=101, updaters=job.updaters))[1]
 
 
 def test_a_rehearsal_needs_its_own_key_in_the_policy(tmp_path: Path) -> None:

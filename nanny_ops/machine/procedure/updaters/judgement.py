@@ -70,6 +70,7 @@ def judge(evidence: Evidence) -> UpdaterRun:
     return UpdaterRun(
         result=replace(result, old_version=old_version, version=version),
         has_ended=True,
+        was_cancelled=evidence.ended.outcome is Outcome.CANCELLED,
         has_moved=move is not None,
         is_half_done=bool(damage),
         is_idle=is_idle,

@@ -24,7 +24,7 @@ from nanny_ops.protocol.operation import Outcome
 _EXIT = re.compile(rb"^exit (\d{1,3})$", re.MULTILINE)
 _LOST = "It was interrupted, for example by a restart of the machine, and was not run again."
 #: Removes the folder of ``launch.sh`` after a run that was killed.
-_REMOVE = 'rm -rf -- "${NANNY_ROOT:-}/var/lib/nanny-ops-updater"'
+_REMOVE = 'root=${NANNY_ROOT:-}; rm -rf -- "$root/var/lib/nanny-ops-updater"'
 
 
 @dataclass(frozen=True)

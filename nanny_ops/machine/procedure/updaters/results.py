@@ -41,19 +41,19 @@ def failure(context: JobContext) -> tuple[Outcome, str] | None:
 
 def for_report(context: JobContext) -> list[UpdaterResult]:
     """Return a result for each application, also if the job has not come to the updaters."""
-    if not is_ordered(context):
+    plan, facts = context.job.updaters, context.journal.facts
+    if plan is None or not is_ordered(context):
         return []
-    facts = context.journal.facts
     found = [run.result for run in facts.updater_runs]
-    why, reason = "not_reached", ""
-    step = context.journal.ended(UPDATERS)
-    if step is not None and step.outcome == "failed" and failure(context) is None:
-        why, reason = "unfit", step.reason[:1024]
-    if has_run(context) and why == "not_reached":  # each has had its turn; one with a new name is not a further one
+    problem = _problem(context)
+    if found and not problem:  # each has had its turn; one that has got a new name is not a further one
         return found
+    versions = dict.fromkeys(plan.wanted, "")
+    if facts.updaters is not None:
+        versions = {updater.name: updater.version for updater in facts.updaters}
     known = {result.name for result in found}
-    others = [updater for updater in facts.updaters or () if updater.name not in known]
-    found += [UpdaterResult(name=one.name, why=why, reason=reason, old_version=one.version) for one in others]
+    missed = UpdaterResult(name="", why="unfit" if problem else "not_reached", reason=problem)
+    found += [replace(missed, name=name[:64], old_version=old) for name, old in versions.items() if name not in known]
     return found[:MAX_UPDATERS]
 
 
@@ -64,16 +64,21 @@ def sentences(context: JobContext) -> str:
 
 
 def summary(context: JobContext) -> str:
-    """Return what the reason of a job adds on its applications; a failure of an updater is in that reason already."""
+    """Return what the reason of a job adds on its applications; their :func:`failure` is in that reason already."""
     facts = context.journal.facts
     runs = [run for run in facts.updater_runs if not run.is_half_done and not run.was_cancelled]
-    words = [
-        run.result.describe(rolled_back=facts.rolled_back) for run in runs if not (facts.rolled_back and run.result.why)
-    ]
+    if facts.rolled_back:
+        runs = [run for run in runs if run.is_lead]
+    words = [run.result.describe(rolled_back=facts.rolled_back) for run in runs[:NAMED]]
+    return " ".join([*words, _problem(context)]).strip()
+
+
+def _problem(context: JobContext) -> str:
+    """Return why the step has failed, if no updater is the cause."""
     step = context.journal.ended(UPDATERS)
-    if step is not None and step.outcome == "failed" and failure(context) is None:
-        return " ".join([*words[:NAMED], step.reason])
-    return " ".join(words[:NAMED])
+    if step is None or step.outcome != "failed" or failure(context) is not None:
+        return ""
+    return step.reason[:1024]
 
 
 def with_packages(context: JobContext, of_script: Sequence[PackageChange]) -> list[PackageChange]:

@@ -2,8 +2,6 @@
 
 from dataclasses import dataclass
 
-import msgspec
-
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages.note import Notes
 from nanny_ops.machine.procedure import target_query
@@ -16,7 +14,6 @@ from nanny_ops.machine.procedure.updaters.launch import Ended, Launch
 from nanny_ops.machine.procedure.updaters.survey import Found, Survey
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.logic.progress import UPDATERS
-from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.redaction import masked_text
 from nanny_ops.protocol.updater import Updater, UpdaterPlan, UpdaterResult
 
@@ -25,7 +22,11 @@ LEAST_SHARE = 0.25
 #: Attempts to read the guest after an updater, and the seconds between them.
 TRIES, PAUSE = 3, 5
 #: Arguments: the name of a version file, and its text; without a text the file is removed.
-_WRITE_VERSION = 'file=${NANNY_ROOT:-}/root/.$1; if [ -n "$2" ]; then echo "$2" >"$file"; else rm -f "$file"; fi'
+_WRITE_VERSION = """
+root=${NANNY_ROOT:-}
+[ -f "$root/root/.$1" ] || exit 0
+if [ -n "$2" ]; then echo "$2" >"$root/root/.$1"; else rm "$root/root/.$1"; fi
+"""
 
 
 def run(context: JobContext, notes: Notes) -> None:
@@ -118,11 +119,10 @@ class _Step:
             is_wanted=name in self.plan.wanted,
         )
         judged = judgement.judge(evidence)
-        judged = msgspec.structs.replace(judged, was_cancelled=ended.outcome is Outcome.CANCELLED)
         self.context.remember(updater_runs=self._runs_with(number, judged))
-        self._add_to_output(name, ended.lines)
         if judged.is_half_done:
             self._put_versions_back(evidence.old, evidence.new)
+        self._add_to_output(name, ended.lines)
 
     def _read_again(self) -> Survey | None:
         for _ in range(TRIES):

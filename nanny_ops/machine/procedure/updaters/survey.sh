@@ -72,7 +72,7 @@ list_packages() {
 }
 
 list_entries() {
-    for application in "$root"/opt/*/; do
+    for application in "$root/opt"/*/; do
         for entry in "$application"*; do
             if [ -d "$entry" ]; then echo "${entry#"$root"}/"; elif [ -e "$entry" ]; then echo "${entry#"$root"}"; fi
         done | head -n 200

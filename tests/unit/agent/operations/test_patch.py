@@ -385,6 +385,23 @@ def test_images_are_updated_only_if_the_policy_allows_that_and_are_always_watche
     assert (job.images.update, [probe.kind for probe in job.plan.probes]) == (True, ["services"])
 
 
+def test_updaters_run_only_if_the_policy_allows_that_and_are_always_watched(bench: Bench) -> None:
+    order = {"mode": "apply", "run_updaters": True, "updaters": {}, "lxc_id": "lxc-100", "vmid": "100"}
+    assert bench.refusal(**order) is Outcome.REFUSED
+    bench.policy = Policy(updaters=True)
+    bench.run(**order, exclude=["app:wiki", "vim"])
+    job = bench.machine.started[0]
+    assert job.updaters.run
+    assert job.updaters.held == ["app:wiki"]
+    assert "--exclude=vim" in job.argv
+    assert [probe.kind for probe in job.plan.probes] == ["services"]
+
+
+def test_a_host_gets_its_packages_and_no_updater(bench: Bench) -> None:
+    bench.run(mode="apply", run_updaters=True, updaters={"run": True}, lxc_id="", vmid="")
+    assert bench.machine.started[0].updaters is None
+
+
 def test_a_try_comes_as_a_dry_run_and_needs_the_permissions_of_a_rehearsed_patch(bench: Bench) -> None:
     order = {"mode": "dry-run", "clone_only": True, "lxc_id": "lxc-100", "vmid": "100"}
     assert bench.refusal(**order) is Outcome.REFUSED

@@ -62,7 +62,7 @@ def test_an_edited_policy_keeps_its_other_lines_its_comments_and_its_mode(run: R
     file.write_text(EDITED)
     file.chmod(0o640)
     assert run("allow", *POLICY_FEATURES, "--yes")[0] == 0
-    assert file.read_text().splitlines()[:-1] == [
+    assert [line for line in file.read_text().splitlines()[:-2] if line] == [
         "# images = true was too early",
         'Operations = [  # "release-upgrade" later',
         "  'patch',  # ] every night",
@@ -73,8 +73,14 @@ def test_an_edited_policy_keeps_its_other_lines_its_comments_and_its_mode(run: R
         'own-scripts = ["guests", "host"]',
     ]
     assert run("withdraw", *POLICY_FEATURES, "--yes")[0] == 0
-    assert file.read_text() == EDITED.replace('"off"', "false") + "\nrehearsals = false\n"
+    assert file.read_text() == EDITED.replace('"off"', "false") + "\nupdaters = false\nrehearsals = false\n"
     assert (file.stat().st_mode & 0o777, len(list(file.parent.glob(".policy*")))) == (0o640, 0)
+
+
+def test_allowing_updaters_warns_of_unsigned_code_before_any_change(run: Run, file: Path) -> None:
+    file.write_text(EDITED)
+    assert "unsigned code from the internet" in run("allow", "updaters", "--dry-run")[1]
+    assert file.read_text() == EDITED
 
 
 @pytest.mark.parametrize("feature", POLICY_FEATURES)
@@ -148,7 +154,7 @@ def test_without_a_feature_they_are_listed_and_an_unknown_one_is_refused(run: Ru
     assert "not strict: the control plane may run any script as root in guests." in last
     code, said = run("allow", "docker")
     assert code == 2
-    assert "choose from images, rehearsals" in said
+    assert "choose from images, updaters, rehearsals" in said
 
 
 def test_no_policy_is_written_that_the_installed_agent_rejects(run: Run, file: Path) -> None:
