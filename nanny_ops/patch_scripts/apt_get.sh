@@ -31,6 +31,11 @@ write_configuration() {
         # What is excluded is not removed either.
         sed 's/^=//; s/:.*//; s/[.+]/[&]/g; s/[*]/.*/g; s/?/./g; s/.*/APT::NeverAutoRemove { "^&$"; };/' "$work/exclude"
         echo "APT::NeverAutoRemove { \"^($products)\$\"; };"
+        # apt knows nothing of a kernel that is chosen in the boot loader, and Proxmox tells it of a pin only at a refresh.
+        # A release upgrade includes this file too, and has no such option.
+        if $autoremove && command -v needed_kernels >/dev/null; then
+            needed_kernels | grep -x '[A-Za-z0-9._+~-]\{1,\}' | sed 's/[.+]/[&]/g; s/.*/APT::NeverAutoRemove { "-&(-signed|-unsigned)?$"; };/'
+        fi
         if $dry_run; then
             echo "Dir::State::lists \"$private/lists\";"
             echo "Dir::Cache \"$work/cache\";"

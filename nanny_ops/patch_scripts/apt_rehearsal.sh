@@ -15,6 +15,7 @@ download_plan() {
         set --
         while read -r word; do set -- "$@" "$word"; done <"$work/command"
         attempt --download-only "$@"
+        record_archives "$work/plan"
         if [ "$code" -ne 0 ]; then
             ! locked "$work/errors" || give_up "$work/errors"
             if grep 'Failed to fetch' "$work/errors" | names_outage; then note no_network; fi

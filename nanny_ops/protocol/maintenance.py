@@ -110,6 +110,8 @@ class MaintenanceNode:
     drained: bool = False
     patched: bool = False
     rebooted: bool = False
+    #: What its next boot would lack, with the remedy; it is then not drained, or at least not rebooted.
+    boot_problem: str = ""
     #: The ID of the last order of each step.
     orders: dict[str, str] = field(default_factory=dict)
     #: Null until its first step has ended, and in a maintenance of an earlier release.

@@ -26,7 +26,8 @@ class RebootRequest:
     reason: Annotated[str, MaxLen(1024)] = ""
     timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     expires_at: Annotated[str, MaxLen(64)] = ""
-    #: Whether a container that does not shut down in time may be killed. VMs are never killed.
+    #: Whether a container that does not shut down in time may be killed, and a host or VM is rebooted without the
+    #: check of its next boot. VMs are never killed.
     force: bool = False
 
 

@@ -154,6 +154,7 @@ def test_apply_makes_the_changes_that_the_dry_run_listed(make: Make, manager: Ma
         **{ware.name: "1.0-1" for ware in INSTALLED if ware.name == "nanny-stuck" and manager.stuck},
         **{name: new for name, (_, new) in ALL.items()},
     }
+    assert foreign.shell("ls -A /var/cache/pacman/pkg").stdout == b""
     assert done.notes.conffiles == [manager.beside]
     assert foreign.shell(f"tail -n 1 {manager.config}").stdout == b"mine\n"
     assert done.notes.reboot_required is False

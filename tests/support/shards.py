@@ -50,7 +50,11 @@ SHARDS = (
     ),
     Shard(
         "managers",
-        files=(*_tests("e2e", "patch_managers", "patch_apk"), *_tests("machines", "package_old_debian")),
+        files=(
+            *_tests("e2e", "patch_managers", "patch_apk"),
+            *_tests("machines", "package_old_debian"),
+            *_tests("integration", "apt_kernels"),
+        ),
         images=("managers", "debian-11"),
         commands=("sanity",),
     ),

@@ -56,6 +56,8 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder
 def needs_reboot(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     """Return whether a reboot is still to come; if the script reports unknown, a drained node gets one."""
     rule = run.request.reboot
+    if node.boot_problem:
+        return False
     return not node.rebooted and (rule == "always" or (rule == "if-required" and node.reboot_required is not False))
 
 

@@ -6,9 +6,11 @@
 The steps plan, check, confirm, settle and verify read the cluster and evaluate the gates.
 """
 
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from typing import Any
 
 from nanny_ops.control.maintenance import guest, member
 from nanny_ops.control.maintenance import order as maintenance_order
@@ -186,14 +188,10 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
         node.package_count = child.result_as(PatchSummary).package_count
         node.reboot_required = report.get("reboot_required")
         node.boot_problem = _boot_problem(run, node, restored(report).caution_text(NEXT_BOOT))
-    only_reboot = node.package_count == 0 and run.request.reboot == "if-required"
     match node.step:
-        case "scan" if node.boot_problem:
+        case "scan" if why := _why_not_drained(run, node, child, report):
             node.guests, node.kept_stopped, node.notes = [], [], []
-            run.finish_node(node, "failed", node.boot_problem)
-        case "scan" if only_reboot and (futile := kernel.futile_reason(run.tx, child, report)):
-            node.guests, node.kept_stopped, node.notes = [], [], []
-            run.finish_node(node, "failed", futile)
+            run.finish_node(node, "failed", why)
         case "scan" if run.dry:
             node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
             closed = _describe(node.gates)
@@ -217,6 +215,14 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
         case _:
             node.reason = child.reason
             run.go(node, "verify")
+
+
+def _why_not_drained(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> str:
+    """Return why the reboot of a node would be unsafe or futile; empty if it is neither."""
+    if node.boot_problem:
+        return node.boot_problem
+    only_reboot = node.package_count == 0 and run.request.reboot == "if-required"
+    return kernel.futile_reason(run.tx, scan, report) if only_reboot else ""
 
 
 def _boot_problem(run: MaintenanceRun, node: MaintenanceNode, found: str) -> str:

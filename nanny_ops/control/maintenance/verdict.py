@@ -27,7 +27,7 @@ def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode) -> TargetVerd
     elif state == "failed" and node.patched:  # a node that has its guests back fails only for its kernel
         step, outcome = "probe", Outcome.PARTIAL
     elif state == "failed":  # its plan is blocked, or its scan shows that another reboot would not help
-        is_futile = "scan" in orders and request.policy.mode == "apply"
+        is_futile = "scan" in orders and request.policy.mode == "apply" and not node.boot_problem
         state, outcome = "missed", Outcome.PARTIAL if is_futile else Outcome.BLOCKED
     facts = Facts(reboot_rule=request.reboot, state=state, step=step, outcome=outcome, reason=node.reason)
     return patch_verdict.judge_target(tx, maintenance.team_id, orders, facts)

@@ -24,6 +24,7 @@ from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import as_package
+from nanny_ops.protocol.patch_report import NEXT_BOOT
 from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -143,6 +144,8 @@ class Planner:
             return f"Its last check or patch ended with {known.trouble[:MAX_TROUBLE].rstrip('. ')}."
         if known.unreadable and any(probe.kind == "services" for probe in self._terms.policy.probes):
             return f"Its health check does not work. {known.unreadable}"
+        if next_boot := known.body.get(NEXT_BOOT):
+            return f"It will not be rebooted. {next_boot}"
         return "Its last patch failed." if own.has_failed else ""
 
     def _lacks(self, machine: Candidate) -> list[str]:

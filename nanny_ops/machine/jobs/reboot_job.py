@@ -2,7 +2,8 @@
 
 The old marker is journaled and ``started`` is written before the shutdown. A host reboot kills this process; the next
 one finds both after the boot and only compares the markers. A guest is shut down only if it could start again;
-:mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end.
+:mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end. A host or a VM is rebooted only
+if its next boot has what the running one uses, or with ``force``.
 """
 
 import logging
@@ -12,6 +13,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 from nanny_ops.errors import GuestLeftStopped, GuestStopped, MachineError, ProxmoxError, ProxmoxGone, VerbRefused
 from nanny_ops.machine.drain import gate
@@ -23,6 +25,7 @@ from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import start_check
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.next_boot import NextBoot
 from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.pvesh import Pvesh
@@ -65,6 +68,9 @@ class RebootRun:
     neighbours: Neighbours = field(default_factory=Neighbours)
     #: Returns the API of this node, given ``run`` and ``environ``.
     connect: Callable[[Run, Mapping[str, str]], Api] = Pvesh
+    check_next_boot: Callable[[], NextBoot] = NextBoot
+    #: What that check has remarked on a target that it has not refused.
+    remark: str = field(default="", init=False)
     #: The problem with the reboot of a host, if any.
     problem: str = field(default="", init=False)
 
@@ -91,6 +97,8 @@ class RebootRun:
         if guest is not None:
             return self._execute_for_guest(guest, before, release)
         if not self._started.exists():
+            if refusal := self._refusal_by_next_boot():
+                return refusal
             self._reboot_host()
             self.journal.note(reboot_problem=self.problem)
         release()
@@ -108,6 +116,18 @@ class RebootRun:
 
     def _begin(self) -> None:
         atomic_file.replace(self._started, boot.identity().encode())
+
+    def _refusal_by_next_boot(self) -> JobResult | None:
+        """Return the result for a target whose next boot is not proven; None if it may be rebooted."""
+        if self.job.force:
+            return None
+        found = self.check_next_boot()
+        if found.end is None:
+            self.remark = found.text
+            return None
+        target = os.uname().nodename if self.job.vmid is None else f"--guest {self.job.vmid}"
+        reason = f"{found.text} To reboot it all the same, run 'nanny-ops reboot run {target} --force'."
+        return JobResult(outcome=Outcome.BLOCKED.value, reason=reason, end=found.end)
 
     def _reboot_host(self) -> None:
         if self.job.keep_quorum:
@@ -177,7 +197,10 @@ class RebootRun:
         until = self.pace.tick() + left  # from here on, a jump of the clock does not shorten the wait
         if not self._started.exists():
             try:
-                self._reboot_guest(guest)
+                status = self._require_ready(guest)
+                if refusal := self._refusal_by_next_boot():
+                    return refusal
+                self._reboot_guest(guest, status)
             except ProxmoxError as error:
                 return self._refusal(guest, error)
         release()
@@ -197,15 +220,20 @@ class RebootRun:
         ).wait()
         self._hand_over(guest, ending)
         end = ending.end or ""
-        return JobResult(outcome=ending.outcome.value, reason=ending.reason, before=before, after=ending.after, end=end)
+        reason = f"{ending.reason} {self.remark}".strip()
+        return JobResult(outcome=ending.outcome.value, reason=reason, before=before, after=ending.after, end=end)
 
-    def _reboot_guest(self, guest: Guest) -> None:
-        """Reboot a guest, and journal how far that got. Raises ProxmoxError if nothing was begun."""
+    def _require_ready(self, guest: Guest) -> Mapping[str, Any]:
+        """Return the status of a guest that Proxmox VE could start again. Raises ProxmoxError."""
         status = power.ready(self.api, guest)
         # In any other state, HA would not keep it running after the reboot.
         if obstacle := start_check.ha_obstacle(self.api, self.api, guest, status, states=("started",)):
             raise ProxmoxError(obstacle)
         start_check.check_node(self.api, guest)
+        return status
+
+    def _reboot_guest(self, guest: Guest, status: Mapping[str, Any]) -> None:
+        """Reboot a guest, and journal how far that got. Raises ProxmoxError if nothing was begun."""
         if guest.kind == "qemu":
             self.journal.note(vm_signs=vm_boot.read_signs(self.api, guest, status, self.neighbours))
 

@@ -15,8 +15,8 @@ from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import (
     INSTALLATION,
     LATENT,
-    NEXT_BOOT,
     LEFT_FOR_NODE,
+    NEXT_BOOT,
     REPOSITORY_MISSING,
     SERVICE_LIST,
     PatchReport,
@@ -344,13 +344,16 @@ def _of_reboot(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     if facts.has_parent or facts.state in {"pending", "running"} or _was_rebooted(facts):
         return
     foreseen = report.caution_text(NEXT_BOOT)
-    refusal = facts.reboot.reason if facts.reboot and facts.reboot.end is StepEnd.NEXT_BOOT_UNSAFE else ""
+    refused = facts.reboot if facts.reboot and facts.reboot.end is StepEnd.NEXT_BOOT_UNSAFE else None
     if foreseen:  # the node has watched the services at once, since it did not expect a reboot
-        yield _reason("next_boot", refusal or foreseen)
+        yield _reason("next_boot", refused.reason if refused else foreseen)
     elif report.found == "stopped":
         return
     elif facts.step == "reboot" and facts.state in {"missed", "skipped"}:
-        yield _reason("next_boot", refusal) if refusal else _reason("reboot_required", facts.reason, report.reboot_why)
+        if refused:
+            yield _reason("next_boot", refused.reason)
+        else:
+            yield _reason("reboot_required", facts.reason, report.reboot_why)
         if report.watch is not None and facts.probe is None:  # the node has left its watch to after the reboot
             yield _reason("not_watched")
     elif report.reboot_required:

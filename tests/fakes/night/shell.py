@@ -9,6 +9,7 @@ from nanny_ops.machine import qemu_client
 from nanny_ops.machine.procedure import disk_space, probe_checks
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets import container_scripts
+from nanny_ops.patch_scripts.assembled import NEXT_BOOT_END, next_boot_script
 from tests.fakes import question_round
 from tests.fakes.night import health
 from tests.fakes.night.apt import Apt
@@ -132,6 +133,8 @@ class Shell:
 
     def _inspect(self, text: str, words: list[str]) -> ProcessResult | None:
         """Answer the commands that look at the guest; ``words`` begin with the name of the script."""
+        if text.endswith(next_boot_script()):
+            return done(0, f"{NEXT_BOOT_END}\n")
         if text == disk_space.QUERY:
             return done(0, _SPACE)
         if words[-1:] == ["/run/nanny-ops-storage-free"]:  # 0.4.0 has no name for it

@@ -3,6 +3,7 @@
 import argparse
 import os
 from functools import partial
+from pathlib import Path
 
 from nanny_ops.agent.app import Dependencies
 from nanny_ops.agent.settings import Settings
@@ -17,6 +18,8 @@ from nanny_ops.machine.proxmox.pvesh import Pvesh
 
 GO_ON = "Remove the cause and run 'nanny-agent leave' again, which goes on from there."
 REMOTE = f"if {cluster.HAS_AGENT}; then nanny-agent leave --yes; else echo It has no agent.; fi"
+#: What checks for updates keep on the node; see ``patch_scripts/apt_cache.sh``.
+APT_CACHE = Path("/var/tmp/nanny-apt-cache")  # noqa: S108  rm follows no link that somebody has put there
 
 
 def leave(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
@@ -55,6 +58,8 @@ def _plan(settings: Settings, dependencies: Dependencies, found: Cluster | None)
     if found and (removals := list(access.plan_removal(access.read_present(Pvesh()), found.node))):
         require_quorum(found)
         steps += removals
+    if APT_CACHE.exists():
+        steps.append(Step(f"Remove {APT_CACHE}", partial(step.must, "rm", "-rf", "--", str(APT_CACHE))))
     if installation.installed_version():
         text = f"Purge the package {installation.PACKAGE}, with its settings, policy, saved tokens and state"
         steps.append(Step(text, installation.purge))

@@ -74,7 +74,10 @@ def run(
     ] = DEFAULT_TIMEOUT,
     force: Annotated[
         bool,
-        typer.Option("--force", help="Kill a container that has not shut down in time; otherwise it keeps running."),
+        typer.Option(
+            "--force",
+            help="Kill a container that has not shut down in time; reboot a host or VM whose next boot is not proven.",
+        ),
     ] = False,
     expires_at: Annotated[str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).")] = "",
     watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless it is confirmed.")] = False,

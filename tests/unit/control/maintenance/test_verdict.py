@@ -2,6 +2,8 @@
 
 import pytest
 
+from nanny_ops.protocol.maintenance import MaintenanceNode
+from nanny_ops.protocol.patch_report import Caution
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.rollouts.test_verdict import SOCKET
 
@@ -18,3 +20,46 @@ def test_lost_service_halts_the_maintenance_only_with_halt_on_verdict(
     ended = nodes.after()
     levels = [node.verdict and node.verdict.level for node in ended.nodes]
     assert (nodes.begun(), levels) == (["pve1", "pve2"], ["degraded", "success"])
+
+
+LACKS_DRIVER = {"cautions": [Caution(code="next_boot", subject="r8125", text="The new kernel lacks r8125.")]}
+
+
+def codes(node: MaintenanceNode) -> list[str]:
+    assert node.verdict is not None
+    return [reason.code for reason in node.verdict.reasons]
+
+
+def test_a_node_whose_next_boot_would_fail_is_not_drained(nodes: Nodes) -> None:
+    nodes.machines["pve1"].probed = LACKS_DRIVER
+    nodes.patch("pve1", "pve2")
+    first, second = nodes.after().nodes
+    assert nodes.changes("pve1") == []
+    assert codes(first) == ["kernel_withheld"]
+    assert second.state == "done"
+
+
+def test_without_a_reboot_such_a_node_is_patched(nodes: Nodes) -> None:
+    nodes.machines["pve1"].probed = nodes.machines["pve1"].reported = LACKS_DRIVER
+    nodes.patch("pve1", reboot="never")
+    (node,) = nodes.after().nodes
+    assert node.state == "done"
+    assert codes(node) == ["next_boot"]
+
+
+def test_a_node_gets_its_guests_back_if_its_patch_shows_the_problem(nodes: Nodes) -> None:
+    nodes.machines["pve1"].reported = LACKS_DRIVER
+    nodes.patch("pve1")
+    ended = nodes.after()
+    assert nodes.changes() == ["evacuate", "apply", "restore"]
+    assert ended.outcome == "partial"
+    assert codes(ended.nodes[0]) == ["next_boot"]
+
+
+def test_a_reboot_that_the_node_refuses_is_not_tried_again(nodes: Nodes) -> None:
+    nodes.machines["pve1"].prevented = {"reboot": [("blocked", "next_boot_unsafe")]}
+    nodes.patch("pve1")
+    (node,) = nodes.after().nodes
+    assert nodes.changes() == ["evacuate", "apply", "reboot", "restore"]
+    assert not node.rebooted
+    assert codes(node) == ["next_boot"]

@@ -295,3 +295,11 @@ def test_the_orders_of_a_target_keep_their_stored_names() -> None:
     orders = TargetOrders.from_stored(stored)
     assert orders.first.rollback_check == "a-rollback_check"
     assert list(orders.to_stored().items()) == list(stored.items())
+
+
+def test_a_reboot_into_a_kernel_without_its_module_is_left_out(sim: SimulatedFleet, db: Machine) -> None:
+    db.reboot_required = True
+    db.prevented = {"reboot": [("blocked", "next_boot_unsafe")]}
+    key = play(sim, reboot="if-required")
+    assert kinds(sim) == ["apply", "reboot"]
+    assert codes(sim, key, "db")[0] == "next_boot"

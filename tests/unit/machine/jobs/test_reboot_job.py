@@ -14,10 +14,12 @@ from nanny_ops.machine.interface.verbs import JobResult, RebootJob
 from nanny_ops.machine.jobs.reboot_job import RebootRun, shutdown_seconds
 from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.next_boot import NextBoot
 from nanny_ops.machine.proxmox import quorum
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.system import boot
+from nanny_ops.protocol.logic.step_end import StepEnd
 from tests.fakes.guest_node import GuestNode
 from tests.fakes.proxmox import refused
 from tests.fakes.pvesh import Programs
@@ -38,6 +40,7 @@ class Stage:
         Journal(self.directory).note(seal="", began="2026-01-01T12:00:00.000Z")
         self.life, self.obeys, self.says, self.asked = 1, True, "", list[list[str]]()
         self.votes = ""
+        self.next_boot = NextBoot()
 
     def mark(self, _kind: str, vmid: int | None, **_how: Any) -> str:
         """Return a marker that changes with each reboot; a guest that is down has none."""
@@ -68,6 +71,7 @@ class Stage:
             self.time.pace,
             self.mark,
             self.later.append,
+            check_next_boot=lambda: self.next_boot,
         )
         return rebooted.execute(release)
 
@@ -133,6 +137,21 @@ def test_a_host_that_only_answers_has_not_rebooted(tmp_path: Path) -> None:
     assert (result.outcome, result.before, result.after) == ("not_rebooted", "life-1", "life-1")
     assert "molly-guard" in result.reason
     assert 600 <= stage.time.now - 1000 < 610
+
+
+@pytest.mark.parametrize("job", [HOST, GUEST], ids=["host", "guest"])
+@pytest.mark.parametrize("end", [StepEnd.NEXT_BOOT_UNSAFE, StepEnd.NEXT_BOOT_UNREAD])
+def test_an_unproven_next_boot_is_rebooted_only_with_force(tmp_path: Path, job: RebootJob, end: StepEnd) -> None:
+    stage = Stage(tmp_path / "refused", job=job)
+    stage.next_boot = NextBoot(end, "It lacks r8125.")
+    result = stage.execute()
+    assert (result.outcome, result.end) == ("blocked", end)
+    assert "r8125" in result.reason
+    assert not stage.begun
+    forced = Stage(tmp_path / "forced", job=replace(job, force=True))
+    forced.next_boot = stage.next_boot
+    forced.execute()
+    assert forced.begun
 
 
 def test_inhibited_host_reboot_fails_without_waiting(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from ansible_collections.nanny.ops.plugins.module_utils import text
 from ansible_collections.nanny.ops.plugins.module_utils.order import diff_of
 from ansible_collections.nanny.ops.plugins.module_utils.terms import NO_PROTECTION
 from ansible_collections.nanny.ops.plugins.plugin_utils import carried, verdict
-from ansible_collections.nanny.ops.plugins.plugin_utils.report import losses, masked
+from ansible_collections.nanny.ops.plugins.plugin_utils.report import losses, masked, next_boot
 from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Lost, NoResponse, Refused, ScriptRun
 
 HOLD = {"name": {"type": "str", "required": True}, "reason": {"type": "str", "default": ""}}
@@ -116,7 +116,7 @@ class ActionModule(ActionBase):
         """Return the task's result, after a reboot if one is requested and required."""
         operation, ended = patched
         succeeded = operation["outcome"] in (*verdict.GOOD, *options["accept"])
-        rebooted = succeeded and self._restart(run, options, operation)
+        rebooted = succeeded and self._restart(run, options, operation, ended)
         succeeded = succeeded and operation["outcome"] != "not_rebooted"
         packages = bool(operation["package_list"])
         in_doubt = operation["outcome"] in ("unknown", "timed_out") and operation["package_list"] is None
@@ -137,10 +137,15 @@ class ActionModule(ActionBase):
             result.update({key: masked(value.decode("utf-8", "replace")) for key, value in outputs.items()})
         return result
 
-    def _restart(self, run, options, operation):
+    def _restart(self, run, options, operation, ended):
         """Reboot the target if that is requested and required; return whether it came up again."""
         needed = (operation["report"] or {}).get("reboot_required")
         if options["reboot"] == "never" or options["mode"] != "apply" or not needed:
+            return False
+        problems = next_boot(ended.stdout) if ended else ""
+        if problems:
+            reason = "The target was patched, but not rebooted. %s" % problems
+            operation.update(status="failed", outcome="not_rebooted", reason=reason)
             return False
         limit = options["reboot_timeout_seconds"]
         try:

@@ -1,0 +1,80 @@
+"""Run the check of the next boot, ``patch_scripts/next_boot.sh``, just before the reboot of a host or a VM."""
+
+import re
+from dataclasses import dataclass
+
+from nanny_ops.errors import (
+    GuestAgentForbids,
+    GuestAgentOff,
+    GuestAgentSilent,
+    GuestProgramMissing,
+    MachineError,
+    ProxmoxForbidden,
+)
+from nanny_ops.machine.targets.target import STANDARD_PATH, Target
+from nanny_ops.machine.targets.vm_exec import VmExec
+from nanny_ops.patch_scripts.assembled import NEXT_BOOT_END, next_boot_script
+from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.logic.step_end import StepEnd
+
+#: Seconds for the script, which unpacks an initramfs for each ESP.
+SECONDS = 120
+#: Characters of the problems that a reason keeps.
+MAX_TEXT = 1500
+#: The values of ``ostype`` for Linux; those for Windows begin with w.
+_LINUX = ("l24", "l26")
+_DIRECT_KERNEL_BOOT = re.compile(r"(?:^|\s)--?kernel\s")
+
+
+@dataclass(frozen=True)
+class NextBoot:
+    """The result of the check. Without an ``end`` the reboot may begin, and ``text`` is at most a remark."""
+
+    end: StepEnd | None = None
+    text: str = ""
+
+
+def of_target(target: Target) -> NextBoot:
+    """Check a target in which programs are known to run."""
+    try:
+        result = target.command(["sh", "-c", next_boot_script()], SECONDS)
+    except (MachineError, OSError) as error:
+        return _unread(str(error))
+    return _parse(result.stdout, result.stderr)
+
+
+def of_vm(inside: VmExec) -> NextBoot:
+    """Check a VM. One in which nanny-ops cannot run programs by design is not refused, and gets a remark."""
+    ostype = ""
+    try:
+        config = inside.api.get(f"{inside.guest().path}/config")
+        ostype = str(config.get("ostype", ""))
+        if ostype.startswith("w") or _DIRECT_KERNEL_BOOT.search(str(config.get("args", ""))):
+            return NextBoot()
+        ended = inside.sh(f"PATH={STANDARD_PATH}\n{next_boot_script()}", seconds=SECONDS)
+    except (GuestAgentOff, GuestAgentForbids, GuestProgramMissing, ProxmoxForbidden) as error:
+        return unchecked(error.message)
+    except GuestAgentSilent as error:
+        return _unread(error.message) if ostype in _LINUX else unchecked(error.message)
+    except MachineError as error:
+        return _unread(error.message)
+    return _parse(ended.stdout, ended.stderr)
+
+
+def unchecked(why: str) -> NextBoot:
+    """Return the result for a VM that is out of the check's reach."""
+    return NextBoot(text=f"Its kernel and boot loader were not checked before. {why}")
+
+
+def _unread(why: str) -> NextBoot:
+    return NextBoot(StepEnd.NEXT_BOOT_UNREAD, f"Its next boot could not be checked: {plain(why[:300])}")
+
+
+def _parse(stdout: bytes, stderr: bytes) -> NextBoot:
+    lines = stdout.decode("utf-8", "replace").splitlines()
+    problems = [line.partition("\t")[2] for line in lines if "\t" in line]
+    if problems:
+        return NextBoot(StepEnd.NEXT_BOOT_UNSAFE, plain(" ".join(problems))[:MAX_TEXT])
+    if NEXT_BOOT_END not in lines:
+        return _unread(f"the check did not finish. {stderr.decode('utf-8', 'replace').strip()}".strip())
+    return NextBoot()

@@ -1,0 +1,66 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# What a patch reports about kernels: what the next boot would lack, and the old ones that pile up. It needs next_boot.sh and room.sh.
+
+# Print the newest kernel that a plan installs: its version for apt, and else the version of its package.
+planned_kernel() { # plan
+    awk -F '\t' '$3 == "" { next }
+        $2 == "" && sub(/^(linux-image(-unsigned)?|proxmox-kernel|pve-kernel)-/, "", $1) && $1 ~ /^[0-9]+\.[0-9]+\.[0-9]/ && $1 !~ /-dbg/ {
+            sub(/(-(un)?signed)?(:.*)?$/, "", $1); print $1
+        }
+        self != "apt.sh" && $1 ~ /^(kernel(-core|-default|-uek)?|linux(-lts|-zen|-hardened|-virt)?)(\.[a-z0-9_]+)?$/ { print $3 }
+    ' self="$self" "$1" | sort -V | tail -n 1
+}
+brings_headers() { # plan, kernel
+    [ -d "$root/lib/modules/$2/build/include" ] || awk -F '\t' -v kernel="$2" '$3 == "" { next } { sub(/:.*/, "", $1) }
+        $1 == "linux-headers-" kernel || $1 == "proxmox-headers-" kernel || $1 == "pve-headers-" kernel { found = 1 }
+        $1 ~ /^(kernel.*-devel|linux(-lts|-zen|-hardened)?-headers|linux-(lts|virt)-dev)(\.[a-z0-9_]+)?$/ { found = 1 }
+        END { exit !found }' "$1"
+}
+# proxmox-boot-tool copies a new kernel before it removes an old one.
+check_esp_room() { # UUID
+    advice=$(room_advice . "The ESP $1")
+    [ -z "$advice" ] || boot_problem loader "The new kernel will not fit.$advice"
+}
+# Print what the next boot will lack after a plan, as far as that is known before.
+foreseen_problems() { # plan
+    coming=$(planned_kernel "$1")
+    is_older=false
+    if [ "$self" = apt.sh ] && [ "$(printf '%s\n' "$coming" "$next" | sort -V | tail -n 1)" != "$coming" ]; then is_older=true; fi
+    if [ -z "$coming" ] || $is_older || [ -n "$(pinned_kernels)" ]; then
+        # These updates build the modules again, so only the check after the patch can tell.
+        cut -f 1 "$1" | grep -q -E 'dkms|^(linux|proxmox|pve)-headers-|^kernel.*-devel' || boot_problems
+        return
+    fi
+    short=$(lacks_room /boot "$(boot_needed 2 1)" 'a new kernel and its initramfs')
+    [ -z "$short" ] || boot_problem initramfs "$short. Remove old kernels first."
+    [ ! -s "$root/etc/kernel/proxmox-boot-uuids" ] || in_each_esp check_esp_room
+    brings_headers "$1" "$coming" && return
+    if [ "$self" = apt.sh ]; then command=$(headers_command "$coming"); else command=$(headers_command "$next"); fi
+    for package in $(dkms_packages); do
+        boot_problem "$package" "The new kernel $coming will lack the DKMS module $package, since its headers do not come with it. Run '$command'."
+    done
+}
+# Print a warning for each problem; a dry run tells what they will be after its plan.
+report_next_boot() ( # plan
+    read_kernels || exit 0
+    if $dry_run; then foreseen_problems "$1"; else boot_problems; fi | unaccepted | sed "s/$tab/$tab$tab/" | cautions next_boot
+)
+
+# Print the kernels that must stay: the running one, the next, and those that are chosen in proxmox-boot-tool or the loader.
+needed_kernels() (
+    read_kernels || exit 0
+    printf '%s\n' "$running" "$next"
+    pinned_kernels
+    cat "$root/etc/kernel/proxmox-boot-manual-kernels" 2>/dev/null
+    echo
+    if find_loader; then default_entry | cut -d ' ' -f 1; fi
+)
+# Name the kernels that are neither needed nor one of the newest two, once there are several: apt keeps them all.
+report_old_kernels() {
+    [ "$(installed_kernels | grep -c .)" -gt 3 ] || return 0
+    needed_kernels | grep . >"$work/needed-kernels" || return 0
+    installed_kernels | cut -d ' ' -f 1 | sed '$d' | sed '$d' | grep -v -x -F -f "$work/needed-kernels" >"$work/old-kernels"
+    [ "$(grep -c . "$work/old-kernels")" -gt 1 ] || return 0
+    old=$(awk 'NR <= 5 { printf "%s%s", (NR > 1 ? ", " : ""), $0 } END { if (NR > 5) printf " and %d more", NR - 5 }' "$work/old-kernels")
+    caution old_kernels "$old" '' "Old kernels take up room: $old. --autoremove removes those that were not installed by hand."
+}

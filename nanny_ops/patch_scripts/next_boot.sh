@@ -1,0 +1,506 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# Compare what the running kernel uses with what the next boot has: modules, the initramfs, and the boot loader's entry.
+# It only reads. Every patch script includes it, and a reboot runs it alone (see assembled.py), as one argument: for a
+# VM, that must stay below 64 KiB after URL encoding.
+#
+# A problem is a line with a name, a tab, and sentences that include the remedy. The name is that of a module, or else
+# "initramfs" or "loader". The administrator accepts a problem by writing its name into /etc/nanny-ops/next-boot-ignore.
+
+boot_problem() { # name, sentences
+    printf '%s\t%s\n' "$1" "$2"
+}
+has_program() {
+    command -v "$1" >/dev/null 2>&1
+}
+
+# ---- Kernels ---------------------------------------------------------------------------------------------------------
+
+# Print the installed kernels, the newest last: the version, and the suffix of its files in /boot. That is the version
+# again, except on Alpine and Arch, where a new kernel takes over the names of the old one.
+installed_kernels() (
+    for tree in "$root"/lib/modules/*; do
+        version=${tree##*/}
+        if [ -e "$root/boot/vmlinuz-$version" ]; then continue; fi
+        if [ -s "$tree/pkgbase" ]; then
+            echo "$version $(cat "$tree/kernelbase" 2>/dev/null || cat "$tree/pkgbase")"
+        elif [ -d "$tree/kernel" ] && [ -e "$root/boot/vmlinuz-${version##*-}" ]; then
+            echo "$version ${version##*-}"
+        fi
+    done | sort -V
+    for image in "$root"/boot/vmlinuz-[0-9]*.[0-9]*; do
+        case $image in *.old | *.bak | *.dpkg-* | *.sig | *-x86_64) continue ;; esac
+        [ ! -e "$image" ] || echo "${image##*/vmlinuz-} ${image##*/vmlinuz-}"
+    done | sort -V
+)
+# Print the kernels that proxmox-boot-tool has pinned; the first one starts next.
+pinned_kernels() {
+    for pin in "$root/etc/kernel/next-boot-pin" "$root/etc/kernel/proxmox-boot-pin"; do
+        [ ! -s "$pin" ] || awk 'NR == 1 { sub(/\r/, ""); if (NF) print $1 }' "$pin"
+    done
+}
+# The kernel that should start next: the pinned one, the one that has replaced the running one, or the newest.
+next_kernel() {
+    pinned_kernels | head -n 1 | grep . && return
+    installed_kernels | awk -v running="$(uname -r)" 'function flavour(version) { gsub(/[0-9.]/, "", version); return version }
+        { newest = $1 }
+        $1 != $2 && flavour($1) == flavour(running) { successor = $1 }
+        END { if (NR) print successor != "" ? successor : newest }'
+}
+kernel_suffix() { # version
+    echo "$boot_kernels" | awk -v version="$1" '$1 == version { suffix = $2 } END { print suffix != "" ? suffix : version }'
+}
+# The version that an x86 kernel has in its header; nothing for any other file.
+image_version() { # file
+    [ "$(dd if="$1" bs=1 skip=514 count=4 2>/dev/null | tr -d '\000')" = HdrS ] || return 0
+    dd if="$1" bs=1 skip=$(($(od -An -tu2 -j526 -N2 "$1") + 512)) count=100 2>/dev/null | tr '\000' ' ' | awk '{ print $1; exit }'
+}
+check_image() { # version
+    image=$root/boot/vmlinuz-$(kernel_suffix "$1")
+    [ -e "$image" ] || return 0
+    if [ ! -s "$image" ] && [ -s "$root/boot/vmlinuz-$(kernel_suffix "$running")" ]; then
+        boot_problem loader "${image#"$root"} is empty. Install the kernel again.$(room_advice "$root/boot" /boot)"
+    elif [ "${image##*/}" != "vmlinuz-$1" ] && found=$(image_version "$image") && [ "${found:-$1}" != "$1" ]; then
+        boot_problem loader "${image#"$root"} is the kernel $found, but the modules are those of $1. Install the kernel again."
+    fi
+}
+
+# ---- Modules ---------------------------------------------------------------------------------------------------------
+
+# Print the modules of a kernel, also the built-in ones: the name as the kernel spells it, and the path.
+kernel_modules() ( # version
+    cd "$root/lib/modules/$1" 2>/dev/null || exit 0
+    { find -L . -name build -prune -o -name source -prune -o -type f -name '*.ko*' -print; cat modules.builtin; } 2>/dev/null |
+        module_names
+)
+module_names() {
+    awk '{ name = $0; sub(/.*\//, "", name); gsub(/-/, "_", name) } sub(/\.ko(\.(gz|xz|zst))?$/, "", name) { print name, $0 }'
+}
+has_module() { # list of kernel_modules, name, beginning of its path
+    echo "$1" | grep -q "^$2 ${3:-}"
+}
+# The command that installs the headers of a kernel, and by a meta package those of the later ones.
+headers_command() { # version
+    case $1 in
+        *-pve) echo "apt install proxmox-default-headers proxmox-headers-$(echo "$1" | cut -d . -f 1,2) proxmox-headers-$1" && return ;;
+        *uek*) echo 'dnf install kernel-uek-devel' && return ;;
+    esac
+    case " $(sed -n 's/^ID\(_LIKE\)\{0,1\}=//p' "$root/etc/os-release" 2>/dev/null | tr '"\n' '  ')" in
+        *' alpine '*) echo "apk add linux-${1##*-}-dev" ;;
+        *' arch '*) echo "pacman -S $(cat "$root/lib/modules/$1/pkgbase" 2>/dev/null || echo linux)-headers" ;;
+        *suse*) echo 'zypper install kernel-default-devel' ;;
+        *' rhel '* | *' fedora '*) echo 'dnf install kernel-devel' ;;
+        *)
+            meta=$(dpkg-query -W -f='${Package} ${Status}\n' 'linux-image-*-hwe-*' 2>/dev/null | sed -n 's/^linux-image-\([^ ]*\) .* installed$/\1/p' | head -n 1)
+            echo "apt install linux-headers-${meta:-$(echo "$1" | sed 's/^\([0-9][^-]*-\)*//')} linux-headers-$1" ;;
+    esac
+}
+
+# Print the packages of DKMS that the running kernel has, or of which it has loaded a module that a failed build has removed.
+dkms_packages() {
+    for folder in "$root"/var/lib/dkms/*/; do
+        package=$(basename "$folder")
+        set -- "$folder"kernel-"$running"-*
+        if [ -e "$1" ]; then echo "$package" && continue; fi
+        for name in $(dkms_names "$package"); do
+            if grep -q -s "^$name .*(.*O.*)" "$root/proc/modules"; then echo "$package" && break; fi
+        done
+    done
+}
+dkms_names() { # package: its modules, as built for the running kernel or else as its dkms.conf has them
+    printf '%s\n' "$root/var/lib/dkms/$1/kernel-$running"-*/module/* | module_names | cut -d ' ' -f 1 | grep . && return
+    sed -n 's/^[[:space:]]*\(BUILT_MODULE\|PACKAGE\)_NAME[^=]*=.\{0,1\}\b\([A-Za-z0-9_-]\{1,\}\).*/\2/p' \
+        "$root/var/lib/dkms/$1"/*/source/dkms.conf 2>/dev/null | tr - _
+}
+# Whether a kernel has the modules of a package: from DKMS, as weak updates of RHEL, or since they are a part of Linux
+# now. The kernel's own module does not count if the package had replaced it, as for SR-IOV with i915.
+has_dkms_modules() { # package, version
+    built=$(printf '%s\n' "$root/var/lib/dkms/$1/kernel-$2"-*/module/* | module_names | cut -d ' ' -f 1)
+    for name in ${built:-$(dkms_names "$1")}; do
+        has_module "$next_modules" "$name" || return 1
+        if [ -n "$built" ] || has_module "$next_modules" "$name" '\./\(weak-\)\{0,1\}updates/'; then continue; fi
+        if [ -d "$root/var/lib/dkms/$1/original_module/$running" ] || has_module "$running_modules" "$name" '\(\./\)\{0,1\}kernel/'; then return 1; fi
+    done
+}
+check_dkms() { # version; sets "reported", the modules that it has dealt with
+    reported=''
+    for package in $(dkms_packages); do
+        has_dkms_modules "$package" "$1" && continue
+        reported="$reported $(dkms_names "$package" | tr '\n' ' ')"
+        lack="The kernel $1 lacks the DKMS module $package"
+        if [ -d "$root/lib/modules/$1/build/include" ]; then
+            boot_problem "$package" "$lack, whose build has failed or has not run. 'dkms autoinstall -k $1' builds it, or says why not."
+        else
+            boot_problem "$package" "$lack, since its headers are not installed. Run '$(headers_command "$1")'."
+        fi
+    done
+}
+
+# Print the modules of network cards for which a kernel has no driver under any name.
+unserved_cards() { # version
+    for card in "$root"/sys/class/net/*/device; do
+        [ -L "$card/driver/module" ] || continue
+        name=$(basename "$(readlink "$card/driver/module")")
+        has_module "$next_modules" "$name" && continue
+        device=$(cat "$card/modalias" 2>/dev/null)
+        # The first 13 characters have the bus and the vendor.
+        grep -s -F "alias $(echo "$device" | cut -c 1-13)" "$root/lib/modules/$1/modules.alias" | while read -r _ pattern _; do
+            # shellcheck disable=SC2254 # an alias is a pattern
+            case $device in $pattern) echo served && break ;; esac
+        done | grep -q . || echo "$name"
+    done
+}
+# Print the loaded modules that a kernel lacks, and that matter. Linux renames and merges helpers in each release, so a
+# module of its own counts only if it drives disks, a network, a GPU or a file system, and no other has one of its aliases.
+# A module from elsewhere counts unless it is a live patch, or a program loads it from outside /lib/modules.
+lacking_modules() { # version
+    {
+        echo "$next_modules" | sed 's/^/next /'
+        echo "$running_modules" | sed 's/^/running /'
+        sed 's/^alias/next-alias/' "$root/lib/modules/$1/modules.alias"
+        sed 's/^alias/running-alias/' "$root/lib/modules/$running/modules.alias"
+        sed 's/^/mounted /' "$root/proc/mounts"
+        sed 's/^/loaded /' "$root/proc/modules"
+    } 2>/dev/null | awk '
+        $1 == "next" { has[$2] = 1 }
+        $1 == "running" && NF > 1 { path[$2] = $3; has_tree = 1 }
+        $1 == "next-alias" { served[$2] = 1; name = $2; gsub(/-/, "_", name); has[name] = 1 }
+        $1 == "running-alias" && ($2 in served) { renamed[$3] = 1 }
+        $1 == "mounted" { mounted[$4] = 1 }
+        $1 != "loaded" || ($2 in has) || $NF ~ /^\(.*K/ { next }
+        {
+            for (count = split($5, user, ","); count > 0; count--) if (user[count] in has) next
+            if ($NF ~ /^\(.*[OP]/ || (path[$2] != "" && path[$2] !~ /^(\.\/)?kernel\//)) matters = path[$2] != "" || !has_tree
+            else matters = !($2 in renamed) && path[$2] ~ /kernel\/(fs|drivers\/(net|scsi|nvme|ata|md|block|virtio|gpu))\//
+            if (matters || (($2 in mounted) && !(("fs-" $2) in served))) print $2
+        }'
+}
+check_modules() { # version
+    next_modules=$(kernel_modules "$1")
+    running_modules=$(kernel_modules "$running")
+    if [ -s "$root/lib/modules/$running/modules.dep" ] && [ ! -s "$root/lib/modules/$1/modules.dep" ]; then
+        boot_problem modules "The kernel $1 can load no module, since it has no modules.dep. Install it again, or run 'depmod $1'."
+        [ -n "$next_modules" ] || return 0
+    fi
+    if [ -e "$root/proc/modules" ] && ! cat "$root/proc/modules" >/dev/null 2>&1; then
+        boot_problem modules '/proc/modules cannot be read, so the modules in use are unknown.'
+    fi
+    check_dkms "$1"
+    for name in $({ unserved_cards "$1" && lacking_modules "$1"; } | sort -u); do
+        case "$reported " in *" $name "*) continue ;; esac
+        boot_problem "$name" "The kernel $1 lacks the module $name, which is in use. Install the package that has it for that kernel."
+    done
+}
+
+# ---- The initramfs ---------------------------------------------------------------------------------------------------
+
+initramfs_of() { # version
+    set -- "$(kernel_suffix "$1")"
+    for file in "initrd.img-$1" "initramfs-$1.img" "initrd-$1" "initramfs-$1"; do
+        [ ! -e "$root/boot/$file" ] || { echo "$root/boot/$file" && return; }
+    done
+}
+# Print the files in an initramfs, if a program can. Returns 1 if it is damaged, and 2 if no program knows its format.
+list_initramfs() { # file
+    for lister in lsinitramfs lsinitrd lsinitcpio; do
+        if has_program "$lister"; then "$lister" "$1" 2>/dev/null && return || return 1; fi
+    done
+    case $(od -An -tx1 -N4 "$1" | tr -d ' ') in 1f8b*) packer=gzip ;; 28b52ffd) packer=zstd ;; fd377a58) packer=xz ;; *) return 2 ;; esac
+    has_program "$packer" || return 2
+    "$packer" -t <"$1" 2>/dev/null || return 1
+    "$packer" -d <"$1" | cpio -t 2>/dev/null || true
+}
+size_of() { # file
+    stat -L -c %s "$1" 2>/dev/null || echo 0
+}
+free_bytes() { # folder
+    stat -f -c '%a %S' "$1" 2>/dev/null | awk '{ printf "%.0f\n", $1 * $2 }'
+}
+# Print a sentence if a folder has no room for another kernel and initramfs of the size of the running ones.
+room_advice() { # folder, its name
+    set -- "$2" "$(free_bytes "$1")" $(($(size_of "$(initramfs_of "$running")") + $(size_of "$root/boot/vmlinuz-$running")))
+    if [ -n "$2" ] && [ "$2" -lt "$3" ]; then echo " $1 has only $(($2 / 1048576)) MiB left, so remove old kernels first."; fi
+}
+bad_initramfs() { # version, what is wrong
+    command="update-initramfs -c -k $1"
+    if ! has_program update-initramfs; then
+        if has_program dracut; then command="dracut --force --kver $1"; fi
+        if has_program mkinitcpio; then command='mkinitcpio -P'; fi
+        if has_program mkinitfs; then command="mkinitfs $1"; fi
+    fi
+    boot_problem initramfs "The initramfs of the kernel $1 $2. Run '$command'.$(room_advice "$root/boot" /boot)"
+}
+# Print what is wrong with the content of an initramfs; nothing if its files could not be listed.
+initramfs_gap() { # version; the list is on stdin
+    root_type=$(awk '$2 == "/" { type = $3 } END { print type }' "$root/proc/mounts" 2>/dev/null)
+    has_module "$next_modules" "$root_type" '\./' || root_type=''
+    awk -v version="$1" -v type="$root_type" 'NF { is_listed = 1 }
+        /(^|[ \/])init( -> .*)?$/ { has_init = 1 }
+        /lib\/modules\/[0-9]/ { if (index($0, "lib/modules/" version)) has_own = 1; else has_other = 1 }
+        index($0, "/" type ".ko") { has_root = 1 }
+        END {
+            if (!is_listed) exit
+            if (!has_init) print "is incomplete"
+            else if (has_other && !has_own) print "was made for another kernel"
+            else if (type != "" && !has_root) print "lacks the module " type " for the root file system"
+        }'
+}
+check_initramfs() { # version
+    file=$(initramfs_of "$1")
+    proven=$(initramfs_of "$running")
+    if [ -z "$file" ]; then
+        [ -z "$proven" ] || bad_initramfs "$1" 'is missing'
+        return 0
+    fi
+    if [ "$file" = "$proven" ]; then # this machine has booted with it, unless it was written since
+        [ "$(stat -L -c %Y "$file")" -gt "$(sed -n 's/^btime //p' "$root/proc/stat" 2>/dev/null | grep . || echo 0)" ] || return 0
+        proven=''
+    fi
+    if [ ! -s "$file" ]; then
+        if [ -z "$proven" ] || [ -s "$proven" ]; then bad_initramfs "$1" 'is empty'; fi
+        return 0
+    fi
+    listed=$(list_initramfs "$file")
+    code=$?
+    if [ "$code" -eq 0 ]; then
+        gap=$(echo "$listed" | initramfs_gap "$1")
+        [ -z "$gap" ] || bad_initramfs "$1" "$gap"
+    elif [ "$code" -eq 1 ] && { [ -z "$proven" ] || list_initramfs "$proven" >/dev/null; }; then
+        bad_initramfs "$1" 'is truncated or damaged'
+    elif [ $(($(size_of "$file") * 2)) -lt "$(size_of "$proven")" ]; then # no program can read them, so only the size tells
+        bad_initramfs "$1" 'seems truncated: it has less than half the size of the running one'
+    fi
+}
+
+check_kernel() { # version
+    check_image "$1"
+    check_modules "$1"
+    check_initramfs "$1"
+}
+
+# ---- The boot loader -------------------------------------------------------------------------------------------------
+# Each reader prints a line for an entry: 1 for the default or else 0, the path of the kernel, those of the initramfs.
+
+grub_default() { # grub.cfg
+    sed -n 's/^next_entry=//p' "${1%/*}/grubenv" 2>/dev/null | grep . && return
+    set -- "$1" "$(sed -n '/next_entry/d; s/^[[:space:]]*set default="\{0,1\}\([^"]*\).*/\1/p' "$1" | tail -n 1)"
+    case $2 in *saved_entry*) sed -n 's/^saved_entry=//p' "${1%/*}/grubenv" 2>/dev/null ;; *) echo "$2" ;; esac
+}
+grub_entries() { # grub.cfg
+    awk -v chosen="$(grub_default "$1")" 'function is(word, number,    quoted, count) {
+            for (count = split($0, quoted, /["\047]/); count > 1; count--) if (count % 2 == 0 && quoted[count] == word) return 1
+            return word == number ""
+        }
+        BEGIN { levels = split(chosen, level, ">") }
+        $1 == "submenu" { in_submenu = 1; is_chosen_submenu = is(level[1], outer++); inner = 0 }
+        $1 == "menuentry" {
+            if (in_submenu) is_default = is(level[2], inner++) && is_chosen_submenu && levels == 2
+            else is_default = is(level[1], outer++) && levels == 1
+            in_entry = 1; kernel = files = ""
+        }
+        $1 ~ /^linux(16|efi)?$/ { kernel = $2 }
+        $1 ~ /^initrd(16|efi)?$/ { $1 = ""; files = $0 }
+        $1 == "}" { if (!in_entry) in_submenu = 0; else if (kernel != "") print is_default, kernel, files; in_entry = 0 }' "$1"
+}
+bls_entries() { # folder, pattern of the default
+    printf '%s\n' "$1"/loader/entries/*.conf | sed 's/\.conf$//' | sort -V -r | while read -r entry; do
+        [ -f "$entry.conf" ] || continue
+        # shellcheck disable=SC2254 # a pattern
+        case ${entry##*/} in ${2%.conf}) is_default=1 ;; *) is_default=0 ;; esac
+        awk -v is_default="$is_default" '{ sub(/\r/, "") } $1 == "linux" { kernel = $2 } $1 == "initrd" { $1 = ""; files = files $0 }
+            END { if (kernel != "") print is_default, kernel, files }' "$entry.conf"
+    done
+}
+systemd_boot_entries() { # folder
+    bls_entries "$1" "$(awk '$1 == "default" { print $2 }' "$1/loader/loader.conf" 2>/dev/null)"
+}
+extlinux_entries() { # file
+    awk 'function flush() { if (kernel != "") print is_default + 0, kernel, files; is_default = 0; kernel = files = "" }
+        { word = tolower($1) } word == "label" { flush() } tolower($0) ~ /menu default/ { is_default = 1 }
+        word == "linux" || word == "kernel" { kernel = $2 } word == "initrd" { files = $2; gsub(/,/, " ", files) }
+        END { flush() }' "$1"
+}
+
+# Set "file" to a file of an entry, whose path may begin with a subvolume or a dataset. False if there is none.
+find_entry_file() { # folder of the loader's files, path
+    for file in "$1/$2" "$1/${2##*/}" "$root/$2"; do
+        [ ! -e "$file" ] || return 0
+    done
+    return 1
+}
+# Put the version of its kernel before each entry.
+with_versions() { # folder
+    while read -r is_default path files; do
+        name=$path
+        if find_entry_file "$1" "$path" && [ -L "$file" ]; then name=$(readlink "$file"); fi
+        case ${name##*/} in vmlinuz-*) name=${name##*vmlinuz-} ;; *) name=$(basename "${name%/*}") ;; esac
+        echo "$name $is_default $path $files"
+    done | awk -v known="$(echo "$boot_kernels" | tr '\n' ' ')" '
+        BEGIN { count = split(known, word, " "); for (i = 1; i < count; i += 2) version[word[i + 1]] = word[i] }
+        $1 in version { $1 = version[$1] } { print }'
+}
+has_entry() { # version
+    echo "$entries" | cut -d ' ' -f 1 | grep -q -x -F -e "$1"
+}
+default_entry() {
+    echo "$entries" | awk 'NR == 1 { first = $0 } $2 == 1 { first = $0; exit } END { print first }'
+}
+
+# Check "entries", and the kernel that they start: the administrator may have chosen an older one there.
+check_entries() { # folder of the loader's files, name of the loader, command that writes them
+    folder=$1 loader=$2
+    remedy="Run '$3'.$(room_advice "$1" 'Its partition')"
+    if ! has_entry "$next"; then
+        boot_problem loader "$loader has no entry for the kernel $next. $remedy"
+        check_kernel "$next"
+        return
+    fi
+    # shellcheck disable=SC2046 # paths hold no blanks
+    set -- $(default_entry)
+    starts=$1
+    shift 2
+    # An update of TrueNAS is in another dataset, whose files cannot be seen from here.
+    case $1 in *@/*) [ -d "$root/lib/modules/$starts" ] || return 0 ;; esac
+    if [ -n "$(pinned_kernels)" ] && [ "$starts" != "$next" ]; then
+        boot_problem loader "$loader would start the kernel $starts, not the pinned $next. $remedy"
+    fi
+    if [ $# -eq 1 ] && echo "$entries" | awk -v running="$running" '$1 == running && NF > 3 { found = 1 } END { exit !found }'; then
+        boot_problem loader "$loader would start the kernel $starts without an initramfs. $remedy"
+    fi
+    for path in "$@"; do
+        case $path in *'$'*) continue ;; esac # a variable of GRUB, such as tuned_initrd
+        original=$root/boot/${path##*/}
+        if ! find_entry_file "$folder" "$path"; then
+            case $folder:$path in
+                "$root/boot":*/init* | "$root/boot":init*) bad_initramfs "$starts" 'is missing' ;;
+                *) boot_problem loader "$loader would load ${path##*/}, which is missing. $remedy" ;;
+            esac
+        elif [ -e "$original" ] && [ "$(size_of "$file")" != "$(size_of "$original")" ]; then
+            boot_problem loader "$loader has an outdated or truncated copy of ${path##*/}. $remedy"
+        fi
+    done
+    check_kernel "$starts"
+}
+
+# Set "entries", "folder", "loader" and "command" from a file or folder of a boot loader.
+read_loader() { # path
+    folder=$root/boot
+    case $1 in
+        */grub.cfg)
+            loader=GRUB
+            command="grub-mkconfig -o ${1#"$root"}"
+            if has_program grub2-mkconfig; then command="grub2-mkconfig -o ${1#"$root"}"; fi
+            if has_program update-grub; then command=update-grub; fi
+            entries=$(grub_entries "$1")
+            if grep -q '^[[:space:]]*blscfg' "$1"; then
+                command="kernel-install add $next /lib/modules/$next/vmlinuz"
+                entries=$(bls_entries "$folder" "$(grub_default "$1")")
+            fi ;;
+        */extlinux.conf)
+            loader=Extlinux command=update-extlinux
+            entries=$(extlinux_entries "$1") ;;
+        *)
+            folder=${1%/loader/entries} loader='The boot loader' command="kernel-install add $next /boot/vmlinuz-$next"
+            entries=$(systemd_boot_entries "$folder") ;;
+    esac
+    entries=$(echo "$entries" | grep . | with_versions "$folder")
+}
+# Read the loader that knows the next kernel, or else the one that has started this machine. Files of an earlier loader
+# may be left over, and a unified kernel image has no entry at all. False if none is known to be in use.
+find_loader() {
+    in_use=''
+    for place in "$root"/boot/grub*/grub.cfg "$root"/boot/efi/EFI/*/grub.cfg "$root/boot/extlinux.conf" "$root/boot/extlinux/extlinux.conf" \
+        "$root/boot/loader/entries" "$root/efi/loader/entries" "$root/boot/efi/loader/entries"; do
+        [ -e "$place" ] || continue
+        read_loader "$place"
+        has_entry "$next" && return
+        if has_entry "$running" || is_emptied_menu "$place"; then in_use=${in_use:-$place}; fi
+    done
+    [ -z "$in_use" ] || { read_loader "$in_use" && return; }
+    folder=$root/boot loader=GRUB command=update-grub entries=''
+    [ -e "$root/boot/grub/grubenv" ] && [ ! -e "$root/boot/grub/grub.cfg" ] && is_emptied_menu /dev/null
+}
+# Whether GRUB has started this machine and has no entry now, as after a full disk. Appliances read theirs from elsewhere.
+is_emptied_menu() { # grub.cfg
+    [ "$loader" = GRUB ] && [ -z "$entries" ] && [ -n "$boot_kernels" ] && is_started_by_grub &&
+        ! grep -v custom.cfg "$1" | grep -q -E '^[[:space:]]*(source|configfile) '
+}
+is_started_by_grub() {
+    grep -q -s 'BOOT_IMAGE=' "$root/proc/cmdline"
+}
+# A kernel that is installed while /boot is not mounted lands on the root file system, where no loader looks.
+check_mounts() {
+    set -- /boot
+    if tr -d '\000' 2>/dev/null <"$root/sys/firmware/efi/efivars/LoaderInfo-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f" | grep -q -a systemd-boot; then
+        set -- /boot /efi /boot/efi
+    fi
+    for place in "$@"; do
+        grep -q -s -E "^[^#[:space:]]+[[:space:]]+$place/?[[:space:]]" "$root/etc/fstab" || continue
+        grep -q -s " $place " "$root/proc/mounts" ||
+            boot_problem loader "$place is not mounted, so the boot loader does not see the kernel $next. Mount it, and install the kernel again."
+    done
+}
+
+# Run a command in each ESP of proxmox-boot-tool, which keeps them unmounted; it gets the UUID. The mount is read-only,
+# and detached at once, so that it ends with its subshell. A disk that is gone is skipped, as that tool does.
+in_each_esp() { # command
+    tr -d '\r' <"$root/etc/kernel/proxmox-boot-uuids" | while read -r uuid || [ -n "$uuid" ]; do
+        device=$root/dev/disk/by-uuid/$uuid
+        if [ -n "$uuid" ] && [ -e "$device" ]; then (enter_esp "$device" "$uuid" && "$1" "$uuid") </dev/null; fi
+    done
+}
+enter_esp() { # device, UUID
+    place=$(awk -v device="$(readlink -f "$1")" '$1 == device { print $2; exit }' "$root/proc/mounts" 2>/dev/null)
+    [ -z "$place" ] || { cd "$place" && return; }
+    place=$(mktemp -d /run/nanny-esp.XXXXXX 2>&1) && why=$(mount -r "$1" "$place" 2>&1) && cd "$place" && umount -l "$place"
+    set -- $? "$2"
+    rmdir "$place" 2>/dev/null
+    [ "$1" -eq 0 ] && return
+    boot_problem loader "The ESP $2 cannot be read ($(echo "${why:-$place}" | head -n 1)). See 'proxmox-boot-tool status'."
+    return 1
+}
+check_esp() { # UUID; the firmware may start from any of them
+    # After a change of the loader, the files of the earlier one stay.
+    if [ -d loader/entries ] && { [ ! -d grub ] || { [ -d "$root/sys/firmware/efi" ] && [ ! -e EFI/proxmox/grubx64.efi ]; }; }; then
+        entries=$(systemd_boot_entries . | with_versions .)
+    else
+        entries=$(grub_entries grub/grub.cfg 2>/dev/null | with_versions .)
+    fi
+    check_entries . "The ESP $1" 'proxmox-boot-tool refresh'
+    echo read
+}
+check_esps() {
+    found=$(in_each_esp check_esp)
+    echo "$found" | grep -v -x -e read -e ''
+    [ -n "$found" ] ||
+        boot_problem loader "No ESP in /etc/kernel/proxmox-boot-uuids exists, so new kernels reach none. See 'proxmox-boot-tool status'."
+    echo "$found" | grep -q -x read || check_kernel "$next"
+}
+
+# ---- All of it -------------------------------------------------------------------------------------------------------
+
+# Set "running", "next" and "boot_kernels". False if this system starts no kernel of its own: a container, or a virtual
+# machine that gets its kernel from QEMU.
+read_kernels() {
+    ! in_container || return 1
+    running=$(uname -r)
+    boot_kernels=$(installed_kernels)
+    next=$(next_kernel)
+    if is_started_by_grub || [ -d "$root/sys/firmware/efi" ]; then next=${next:-$running}; fi
+    [ -n "$next" ]
+}
+# Drop repeats, and the problems that the administrator has accepted.
+unaccepted() {
+    awk -F '\t' -v list="$root/etc/nanny-ops/next-boot-ignore" 'function key(name) { gsub(/-/, "_", name); return tolower(name) }
+        BEGIN { while ((getline line <list) > 0) { sub(/#.*/, "", line); gsub(/[^A-Za-z0-9_.+-]/, "", line); accepted[key(line)] = 1 } }
+        !(key($1) in accepted) && !seen[$0]++'
+}
+boot_problems() { # after read_kernels
+    if [ -n "$(pinned_kernels)" ] && [ ! -e "$root/boot/vmlinuz-$next" ]; then
+        boot_problem loader "The pinned kernel $next is not installed. Run 'proxmox-boot-tool kernel unpin'."
+    elif [ -s "$root/etc/kernel/proxmox-boot-uuids" ]; then
+        check_esps
+    else
+        [ "$next" = "$running" ] || check_mounts
+        if find_loader; then check_entries "$folder" "$loader" "$command"; elif [ -n "$boot_kernels" ]; then check_kernel "$next"; fi
+    fi
+}

@@ -1,0 +1,266 @@
+"""What the next boot lacks is named, and a sound machine raises no alarm."""
+
+import shutil
+from pathlib import Path
+from urllib.parse import quote_plus
+
+import pytest
+
+from nanny_ops.machine.packages import note
+from nanny_ops.patch_scripts.assembled import FOLDER, next_boot_script
+from nanny_ops.protocol.patch_report import Caution
+from tests.fakes.boot_disk import NETWORK, NEW, OLD, BootDisk, grub_menu, initramfs
+
+GRUB = "boot/grub/grub.cfg"
+NEWER = "6.17.2-1-pve"
+
+
+@pytest.fixture
+def disk(tmp_path: Path) -> BootDisk:
+    """A sound node with GRUB, whose new kernel is installed."""
+    made = BootDisk(tmp_path)
+    made.kernel(OLD)
+    made.kernel(NEW)
+    made.write(GRUB, grub_menu(NEW, OLD))
+    made.write("proc/cmdline", f"BOOT_IMAGE=/boot/vmlinuz-{OLD} ro\n")
+    made.load("igc")
+    return made
+
+
+def reported(disk: BootDisk, call: str, plan: str = "") -> list[Caution]:
+    """Return the warnings that a function prints in a dry run of apt.sh."""
+    (disk.folder / "plan").write_text(plan)
+    parts = "".join(f". {FOLDER}/{name}.sh\n" for name in ("common", "room", "next_boot", "boot_report"))
+    output = disk.shell(f"{parts}trap - EXIT; self=apt.sh dry_run=true work={disk.folder}; {call} $work/plan")
+    return note.read(output.encode()).cautions
+
+
+def test_the_script_fits_into_a_request_to_the_guest_agent() -> None:
+    assert len(quote_plus(next_boot_script())) < 60_000
+
+
+@pytest.mark.parametrize("shell", [("dash",), ("bash",)])
+def test_dkms_module_is_needed_for_the_next_kernel(disk: BootDisk, shell: tuple[str, ...]) -> None:
+    disk.dkms("r8125", OLD)
+    disk.load("r8125", taint="(OE)")
+    assert "proxmox-default-headers" in disk.problems(shell)["r8125"]
+    disk.write(f"lib/modules/{NEW}/build/include/x")
+    assert f"dkms autoinstall -k {NEW}" in disk.problems(shell)["r8125"]
+    disk.dkms("r8125", NEW)
+    assert disk.problems(shell) == {}
+
+
+def test_dkms_module_that_a_failed_upgrade_has_removed(tmp_path: Path) -> None:
+    disk = BootDisk(tmp_path)
+    disk.kernel(OLD)
+    disk.write("var/lib/dkms/gasket/1.1/source/dkms.conf", 'BUILT_MODULE_NAME[0]="apex"\n')
+    assert disk.problems() == {}
+    disk.load("apex", taint="(OE)")
+    assert list(disk.problems()) == ["gasket"]
+
+
+def test_the_kernels_own_module_replaces_a_new_one_but_not_an_override(disk: BootDisk) -> None:
+    disk.dkms("wireguard", OLD)
+    disk.dkms("i915-sriov-dkms", OLD, "i915")
+    disk.modules(OLD, ["kernel/drivers/gpu/i915.ko"])
+    disk.modules(NEW, ["kernel/drivers/gpu/i915.ko", "kernel/drivers/net/wireguard.ko"])
+    assert list(disk.problems()) == ["i915-sriov-dkms"]
+
+
+def test_renamed_built_in_and_compressed_modules_raise_no_alarm(disk: BootDisk) -> None:
+    old = ["drivers/md/dm-thin-pool", "drivers/nvme/nvme", "drivers/net/r8168", "drivers/net/mdio", "crypto/crc32"]
+    disk.modules(OLD, [f"kernel/{path}.ko" for path in old])
+    for name in ("dm_thin_pool", "nvme", "r8168", "crc32"):
+        disk.load(name)
+    disk.load("mdio", users="igc,")
+    disk.load("livepatch_1", taint="(OEK)")
+    disk.load("loaded_by_its_program", taint="(OE)")
+    disk.modules(NEW, ["kernel/drivers/md/dm-thin-pool.ko.zst"])
+    disk.write(f"lib/modules/{NEW}/modules.builtin", "kernel/drivers/nvme/nvme.ko\n")
+    disk.write(f"lib/modules/{OLD}/modules.alias", "alias pci:v000010ECd00008168sv* r8168\n")
+    disk.write(f"lib/modules/{NEW}/modules.alias", "alias pci:v000010ECd00008168sv* r8169\n")
+    assert disk.problems() == {}
+
+
+def test_modules_in_use_that_the_next_kernel_lacks(disk: BootDisk) -> None:
+    disk.modules(OLD, ["zfs/zfs.ko", "kernel/drivers/video/nvidia.ko"])
+    disk.load("zfs", taint="(PO)")
+    disk.load("nvidia", taint="(POE)")
+    (disk.root / f"lib/modules/{NEW}/{NETWORK}").unlink()
+    assert sorted(disk.problems()) == ["igc", "nvidia", "zfs"]
+    disk.write("etc/nanny-ops/next-boot-ignore", "\ufeffNVIDIA\r\nigc # the card is unused\r\n")
+    assert list(disk.problems()) == ["zfs"]
+
+
+def test_a_network_card_needs_a_driver_under_any_name(disk: BootDisk) -> None:
+    disk.write("sys/class/net/eno1/device/modalias", "pci:v000010ECd00008125sv1\n")
+    disk.link("sys/class/net/eno1/device/driver/module", "../module/r8125")
+    assert list(disk.problems()) == ["r8125"]
+    disk.write(f"lib/modules/{NEW}/modules.alias", "alias pci:v000010ECd00008125sv* r8169\n")
+    assert disk.problems() == {}
+
+
+@pytest.mark.parametrize(
+    "content",
+    [None, b"", initramfs("init", "a", "b")[:-2000], initramfs("microcode"), initramfs("init", f"lib/modules/{OLD}/a")],
+    ids=["missing", "empty", "truncated", "incomplete", "outdated"],
+)
+def test_a_bad_initramfs(disk: BootDisk, content: bytes | None) -> None:
+    if content is None:
+        (disk.root / f"boot/initrd.img-{NEW}").unlink()
+    else:
+        disk.write(f"boot/initrd.img-{NEW}", content)
+    assert list(disk.problems()) == ["initramfs"]
+
+
+def test_the_initramfs_needs_the_module_of_the_root_file_system(disk: BootDisk) -> None:
+    disk.write("proc/mounts", "rpool/ROOT/pve-1 / zfs rw 0 0\n")
+    disk.modules(NEW, ["zfs/zfs.ko"])
+    assert list(disk.problems()) == ["initramfs"]
+    disk.write(f"boot/initrd.img-{NEW}", initramfs("init", f"usr/lib/modules/{NEW}/zfs/zfs.ko"))
+    assert disk.problems() == {}
+
+
+@pytest.mark.parametrize(
+    "menu", [grub_menu(OLD), "", grub_menu(NEW, OLD).replace(f"initrd\t/boot/initrd.img-{NEW}", "")]
+)
+def test_grub_needs_a_whole_entry(disk: BootDisk, menu: str) -> None:
+    disk.write(GRUB, menu)
+    assert list(disk.problems()) == ["loader"]
+
+
+def test_the_kernel_that_grub_starts_is_the_one_that_counts(disk: BootDisk) -> None:
+    disk.dkms("r8125", OLD)
+    disk.write(GRUB, grub_menu(NEW, OLD, default="${saved_entry}"))
+    disk.write("boot/grub/grubenv", "saved_entry=1>1\n")
+    assert disk.problems() == {}
+    disk.write("boot/grub/grubenv", "saved_entry=1>1\nnext_entry=0\n")
+    assert list(disk.problems()) == ["r8125"]
+
+
+def test_a_pin_must_have_reached_the_loader(disk: BootDisk) -> None:
+    disk.write("etc/kernel/proxmox-boot-pin", f"{OLD}\n")
+    assert list(disk.problems()) == ["loader"]
+    disk.write(GRUB, grub_menu(NEW, OLD, default=f"gnulinux-advanced-1>gnulinux-{OLD}-advanced-1"))
+    assert disk.problems() == {}
+    disk.write("etc/kernel/next-boot-pin", "6.8.12-1-pve\n")
+    assert "unpin" in disk.problems()["loader"]
+
+
+def test_boot_must_be_mounted(disk: BootDisk) -> None:
+    disk.write("etc/fstab", "UUID=1 /boot ext4 defaults 0 2\n")
+    assert list(disk.problems()) == ["loader"]
+    disk.write("proc/mounts", "/dev/sda2 /boot ext4 rw 0 0\n")
+    assert disk.problems() == {}
+
+
+def add_esp(disk: BootDisk, uuid: str, *versions: str, has_grub: bool) -> None:
+    """Fill an ESP as proxmox-boot-tool does. It is mounted, since a test may mount nothing."""
+    device = disk.write(f"dev/disk/by-uuid/{uuid}")
+    with (disk.root / "proc/mounts").open("a") as mounts:
+        mounts.write(f"{device} {disk.root}/{uuid} vfat rw 0 0\n")
+    for version in versions:
+        folder = "" if has_grub else f"/EFI/proxmox/{version}"
+        for name in (f"vmlinuz-{version}", f"initrd.img-{version}"):
+            disk.write(f"{uuid}{folder}/{name}", (disk.root / "boot" / name).read_bytes())
+        if not has_grub:
+            entry = f"linux {folder}/vmlinuz-{version}\ninitrd {folder}/initrd.img-{version}\n"
+            disk.write(f"{uuid}/loader/entries/proxmox-{version}.conf", entry)
+    if has_grub:
+        disk.write(f"{uuid}/grub/grub.cfg", grub_menu(*versions, folder=""))
+    else:
+        disk.write(f"{uuid}/loader/loader.conf", "timeout 3\ndefault proxmox-*\n")
+
+
+@pytest.mark.parametrize("has_grub", [False, True])
+def test_each_esp_of_proxmox_boot_tool_must_be_in_step(disk: BootDisk, has_grub: bool) -> None:
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\nDEAD-0000\nBBBB-0002")
+    assert "No ESP" in disk.problems()["loader"]
+    add_esp(disk, "AAAA-0001", NEW, OLD, has_grub=has_grub)
+    assert disk.problems() == {}
+    add_esp(disk, "BBBB-0002", OLD, has_grub=has_grub)
+    assert "BBBB-0002" in disk.problems()["loader"]
+    add_esp(disk, "BBBB-0002", NEW, OLD, has_grub=has_grub)
+    assert disk.problems() == {}
+    next((disk.root / "BBBB-0002").rglob(f"initrd.img-{NEW}")).write_bytes(b"cut")
+    assert "BBBB-0002" in disk.problems()["loader"]
+
+
+def test_an_esp_that_cannot_be_mounted_is_no_pass(disk: BootDisk) -> None:
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
+    disk.write("dev/disk/by-uuid/AAAA-0001")
+    disk.program("mktemp", f"mkdir {disk.folder}/place && echo {disk.folder}/place")
+    disk.program("mount", "echo 'mount: wrong fs type, bad option, bad superblock' >&2; exit 32")
+    assert "bad superblock" in disk.problems()["loader"]
+
+
+def test_boot_loader_specification_of_rhel(tmp_path: Path) -> None:
+    old, new = "5.14.0-427.el9.x86_64", "5.14.0-503.el9.x86_64"
+    disk = BootDisk(tmp_path, old)
+    disk.write("boot/grub2/grub.cfg", 'set default="${saved_entry}"\nblscfg\n')
+    disk.write("boot/grub2/grubenv", f"saved_entry=abc-{new}\n")
+    disk.write("boot/vmlinuz-0-rescue-abc")
+    for version in (old, new):
+        disk.modules(version)
+        disk.write(f"boot/vmlinuz-{version}")
+        disk.write(f"boot/initramfs-{version}.img", initramfs("init"))
+        entry = f"linux /vmlinuz-{version}\ninitrd /initramfs-{version}.img $tuned_initrd\n"
+        disk.write(f"boot/loader/entries/abc-{version}.conf", entry)
+    disk.dkms("zfs", old)
+    disk.link(f"lib/modules/{new}/weak-updates/zfs.ko", f"../../{old}/updates/dkms/zfs.ko")
+    assert disk.problems() == {}
+    (disk.root / f"boot/loader/entries/abc-{new}.conf").unlink()
+    assert list(disk.problems()) == ["loader"]
+
+
+def test_alpine_reuses_its_names(tmp_path: Path) -> None:
+    disk, new = BootDisk(tmp_path, "6.6.30-0-virt"), "6.6.31-0-virt"
+    disk.modules(new)
+    disk.load("igc")
+    disk.write("boot/vmlinuz-virt")
+    disk.write("boot/extlinux.conf", "LABEL virt\n MENU DEFAULT\n LINUX vmlinuz-virt\n INITRD initramfs-virt\n")
+    disk.write("boot/initramfs-virt", initramfs("init", f"lib/modules/{new}/a"))
+    busybox = ("busybox", "ash")
+    assert disk.problems(busybox) == {}
+    disk.write("boot/initramfs-virt", initramfs("init", "lib/modules/6.6.30-0-virt/a"))
+    assert list(disk.problems(busybox)) == ["initramfs"]
+
+
+def test_arch_needs_the_image_of_its_modules(tmp_path: Path) -> None:
+    disk, new = BootDisk(tmp_path, "6.9.1-arch1-1"), "6.9.2-arch1-1"
+    disk.modules(new)
+    disk.write(f"lib/modules/{new}/pkgbase", "linux\n")
+    for version, problems in ((new, []), (disk.running, ["loader"])):
+        header = b"\0" * 514 + b"HdrS" + b"\0" * 8 + b"\x10\0" + f"{version} (linux@archlinux)\0".encode()
+        disk.write("boot/vmlinuz-linux", header)
+        assert list(disk.problems()) == problems
+
+
+def test_systems_without_a_kernel_of_their_own_are_not_refused(disk: BootDisk) -> None:
+    disk.dkms("r8125", OLD)
+    disk.link("proc/self/ns/pid", "pid:[4026532999]")
+    assert disk.problems() == {}
+    disk.link("proc/self/ns/pid", "pid:[4026531836]")
+    disk.write("proc/cmdline", "console=ttyS0\n")
+    shutil.rmtree(disk.root / "boot")
+    assert disk.problems() == {}
+
+
+def test_a_plan_says_that_the_headers_will_not_come(disk: BootDisk) -> None:
+    disk.dkms("r8125", OLD)
+    plan = f"proxmox-kernel-{NEWER}-signed\t\t6.17.2-1\n"
+    (caution,) = reported(disk, "report_next_boot", plan)
+    assert (caution.code, caution.subject) == ("next_boot", "r8125")
+    assert NEWER in caution.text
+    assert reported(disk, "report_next_boot", f"{plan}proxmox-headers-{NEWER}\t\t6.17.2-1\n") == []
+
+
+def test_old_kernels_are_named_without_those_that_must_stay(disk: BootDisk) -> None:
+    disk.kernel(NEWER)
+    disk.kernel("6.8.1-1-pve")
+    assert reported(disk, "report_old_kernels") == []
+    disk.kernel("6.8.2-1-pve")
+    disk.kernel("6.8.3-1-pve")
+    disk.write("etc/kernel/proxmox-boot-pin", "6.8.2-1-pve\n")
+    (caution,) = reported(disk, "report_old_kernels")
+    assert (caution.code, caution.subject) == ("old_kernels", "6.8.1-1-pve, 6.8.3-1-pve")
