@@ -196,7 +196,7 @@ def _missing_repositories(fleet: Overview, guests: GuestCounts) -> Iterator[Item
             items.append(Item("warn", _url_of(agent), f"{short(agent.hostname)} lacks a repository", host.kept.trouble))
     for entry in guests.without_repository:
         title = f"{short(entry.guest.name)} lacks a repository"
-        items.append(Item("warn", f"{GUESTS}/{entry.guest.id}", title, entry.upkeep.kept.trouble))
+        items.append(Item("warn", "/console/updates", title, entry.upkeep.kept.trouble))
     yield from items[:FIRST_FEW]
     yield from _more(items, "warn", "/console/updates", "hosts and guests that lack a repository")
 

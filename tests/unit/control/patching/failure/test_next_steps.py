@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspect_versions import Search
+from nanny_ops.control.patching.store import patch_store
 
 
 def advice(**request: Any) -> list[str]:
@@ -23,3 +24,14 @@ def test_the_limits_of_the_failed_patch_are_kept() -> None:
 @pytest.mark.parametrize("terms", [{"only": ["shop", "cart"]}, {"cves": ["CVE-2026-0001"]}, {"script_id": "own"}])
 def test_a_selection_is_not_widened_to_all_updates(terms: dict[str, Any]) -> None:
     assert (len(advice()), advice(**terms)) == (1, [])
+
+
+def test_advice_names_the_local_change_that_the_patch_has_overwritten(monkeypatch: pytest.MonkeyPatch) -> None:
+    cautions = [
+        {"code": "overwritten", "subject": "/lib/redis.service", "package": "redis-server"},
+        {"code": "major_version", "subject": "Node.js 22", "package": "nodejs"},
+    ]
+    monkeypatch.setattr(patch_store, "report_of", lambda _tx, _order_id: {"cautions": cautions})
+    (sentence,) = next_steps._overwritten(Mock(), Mock())
+    assert "/lib/redis.service (of redis-server)" in sentence
+    assert "nodejs" not in sentence
