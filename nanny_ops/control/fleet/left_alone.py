@@ -123,7 +123,7 @@ def _of_container(evidence: Evidence) -> LeftAlone | None:
 def _is_from_image(reported: Mapping[str, Any]) -> bool:
     if reported.get("has_entrypoint") is not None:
         return bool(reported["has_entrypoint"])
-    # An agent before 0.6.0 does not report the entry point. Proxmox VE sets this option together with it.
+    # An agent before 0.5.0 does not report the entry point. Proxmox VE sets this option together with it.
     return "host-managed=1" in str(reported.get("net0") or "").split(",")
 
 
