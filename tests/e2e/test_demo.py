@@ -152,9 +152,11 @@ def assert_the_story(shown: str) -> None:
     assert [line.split()[0] for line in lines[1:4]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
     assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
-    for told in ("SIMULATED", "1 rolled back", "4 patched", "demo-shop no longer runs"):
+    for told in ("SIMULATED", "2 rolled back", "3 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
         assert told in words, shown
-    assert re.search(r"demo-shop +2\.0-1", shown.partition("$ nanny-ops hold list")[2]), shown
+    holds = shown.partition("$ nanny-ops hold list")[2]
+    assert re.search(r"demo-shop +2\.0-1", holds), shown
+    assert re.search(r"app:demo-notes +1\.1\.0", holds), shown
 
 
 def the_story_has_two_screens_with_the_login_first(demo: Demo) -> None:

@@ -1,4 +1,4 @@
-"""``./run demo``: a schedule rolls one guest back, holds its suspect, and patches the rest.
+"""``./run demo``: a schedule rolls two guests back, holds their suspects, and patches the rest.
 
 Everything it starts and writes is gone when it ends, also after Ctrl-C.
 """
@@ -104,7 +104,7 @@ def _print_cast(lab: Lab) -> None:
         print("web1, db1 and mail1 are real Debian containers; the other guests are SIMULATED.")
     else:
         print("All guests are SIMULATED. " + " ".join(lxc.missing()))
-    print("Updates, CVEs and ends of support are made up, and one update breaks the shop on db1.", flush=True)
+    print("Updates and CVEs are made up. A package breaks db1, and a new release loses the data of web1.", flush=True)
 
 
 def _wait_for_interrupt(stage: Stage, suggestions: str) -> NoReturn:

@@ -11,9 +11,9 @@ from nanny_ops.lab.images.deb import Deb
 from nanny_ops.lab.lab import Lab
 from nanny_ops.machine.run import run
 
-#: web1 is left for the user, db1 has the shop, and mail1 is patched; these three are real where that is possible.
+#: web1 has the notes, db1 has the shop, and mail1 is patched; these three are real where that is possible.
 WEB, DB, MAIL = 101, 102, 103
-#: cache1 has the Compose project. The two other guests are virtual machines.
+#: cache1 has the Compose project, and is left for the user. The two other guests are virtual machines.
 CACHE = 104
 
 

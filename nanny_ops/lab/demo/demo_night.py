@@ -1,8 +1,8 @@
-"""The demo's story, one run of a schedule: db1 is rolled back, its suspect is held, and the rest is patched."""
+"""The demo's story, one run of a schedule: web1 and db1 are rolled back, their suspects are held, and the rest is patched."""
 
 from nanny_ops.errors import MachineError
-from nanny_ops.lab.demo import demo_compose, demo_cve, demo_guests, demo_shop
-from nanny_ops.lab.demo.demo_guests import DB, MAIL, WEB
+from nanny_ops.lab.demo import demo_applications, demo_compose, demo_cve, demo_guests, demo_shop
+from nanny_ops.lab.demo.demo_guests import CACHE, DB, MAIL, WEB
 from nanny_ops.lab.demo.stage import Stage
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.text import clock
@@ -16,6 +16,7 @@ def prepare(stage: Stage, lab: Lab, registry: str) -> None:
     demo_guests.separate_from_host(lab)
     demo_shop.install(lab)
     demo_cve.expose(lab, MAIL)
+    demo_applications.install(lab)
     demo_compose.install(lab, registry)
     demo_compose.enable_checks(stage)
     stage.check_for_updates({"kinds": ["lxc", "qemu"]})
@@ -24,8 +25,8 @@ def prepare(stage: Stage, lab: Lab, registry: str) -> None:
 
 def play(stage: Stage, lab: Lab) -> None:
     """Add the schedule, run it, and show what came of it. Raises MachineError if that is not the story."""
-    print("\nA schedule patches all guests but web1, which is left for you. It runs now, for about two minutes.")
-    stage.run(f"schedule add {SCHEDULE} {_quiet_day()} 02:00 --exclude-vmid {WEB} --recheck 0")
+    print("\nA schedule patches all guests but cache1, which is left for you. It runs now, for a few minutes.")
+    stage.run(f"schedule add {SCHEDULE} {_quiet_day()} 02:00 --exclude-vmid {CACHE} --updaters --recheck 0")
     stage.run(f"schedule run {SCHEDULE}")
     stage.wait("the schedule's run", lambda: _has_ended(stage))
     demo_cve.match(stage)
@@ -61,8 +62,10 @@ def _check(stage: Stage, lab: Lab) -> None:
     targets = stage.items(f"/api/rollouts/{rollout_id}/targets")
     outcomes = {target["name"]: target["outcome"] for target in targets}
     for guest in lab.cluster.list_guests():
-        if guest.vmid == WEB:
+        if guest.vmid == CACHE:
             continue
-        expected = "rolled_back" if guest.vmid == DB else "ok"
+        expected = "rolled_back" if guest.vmid in (WEB, DB) else "ok"
         if (outcome := outcomes.get(guest.name)) != expected:
             raise MachineError(f"The patch of {guest.name} should have ended as {expected}, not as {outcome}.")
+    if not demo_applications.is_as_told(lab):
+        raise MachineError("One application should have been updated, and the other brought back with its data.")

@@ -26,9 +26,9 @@ def suggestions(lab: Lab) -> str:
     """Return the commands to try, each with what it shows."""
     commands = {
         "status": "what needs attention; the nodes are this machine, and stay unchecked",
-        f"schedule run {SCHEDULE} --watch": "db1 gets its other updates, and the suspect stays held",
+        f"schedule run {SCHEDULE} --watch": "web1 and db1 get their other updates; the suspects stay held",
         f"hold remove {demo_shop.NEW.name}": "releases the suspect; first empty /etc/demo-shop.conf in db1",
-        f"patch {WEB} --yes": "patches web1, with a snapshot and a health check",
+        f"patch {WEB} --yes": "patches the packages of web1, and leaves its application",
         "cve list": "the CVE that is still open",
         "image list": "the Compose project on cache1; its Docker is SIMULATED",
     }

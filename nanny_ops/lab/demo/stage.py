@@ -32,6 +32,7 @@ EMAIL = "admin@example.com"
 #: What the nodes' policy allows; without one only dry runs would be allowed.
 POLICY = """operations = ["patch", "reboot", "prune", "investigation", "restart", "release-upgrade"]
 images = true
+updaters = true
 """
 #: With this line the nodes run only the scripts that nanny-ops ships.
 STRICT = "own_scripts = []\n"
