@@ -42,9 +42,12 @@ class Remainder:
 
 def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     """Return the headlines of a verdict, and then the advice."""
-    if verdict.breakage and _guilty(tx, patch):  # the node's suspect may have been another
-        return [*without_suspect(verdict).headlines(), *advice(tx, patch, verdict)]
-    return [*verdict.headlines(), *advice(tx, patch, verdict)]
+    return [*corrected(tx, patch, verdict).headlines(), *advice(tx, patch, verdict)]
+
+
+def corrected(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> TargetVerdict:
+    """Return a verdict without the node's suspect if clones have found the guilty version, which may be another."""
+    return without_suspect(verdict) if verdict.breakage and _guilty(tx, patch) else verdict
 
 
 def without_suspect(verdict: TargetVerdict) -> TargetVerdict:
@@ -57,6 +60,11 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
 
     A patch that a later one has superseded has no next step.
     """
+    return [*suspicion(tx, patch, verdict), *outlook(tx, patch, verdict)]
+
+
+def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
+    """Return what is known of the cause, beyond the suspect that the node has named."""
     found: list[str] = []
     spec = patch.request_as(PatchSpec)
     if verdict.breakage is None and spec.follows:
@@ -75,13 +83,21 @@ def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         else:
             why = "it was the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
             found.append(f"Suspect: {held_versions.describe(ranking.likeliest)} ({why}).")
-    found += _overwritten(tx, patch)
+    return [*found, *_overwritten(tx, patch)]
+
+
+def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
+    """Return what happens next after a patch that has broken its target."""
+    found: list[str] = []
+    if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or patch.request_as(PatchSpec).clone_only:
+        return found
     own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
     if own.order_id == patch.id and _has_only_stopped(patch, own):
         found += _after_stop(own, is_scheduled=goes_on(tx, patch))
     elif own.order_id == patch.id:
         if own.search.tries and own.search.tries.ended:
             found.append(f"The search on clones has ended early. {own.search.tries.ended}")
+        ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
         others = len(set(ranking.versions) - set(own.search.held))
         found += [_of_schedule(own, others)] if goes_on(tx, patch) else _by_hand(patch, own, others)
     return found
