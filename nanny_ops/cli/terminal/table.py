@@ -1,7 +1,7 @@
 """Lists on the terminal: a table for people, JSON for programs with every key and each instant as it was sent.
 
-On a terminal a table shows the main columns, wrapped between words; with ``--wide`` and in a pipe it has every column,
-and each row is one line.
+A table has its main columns. On a terminal they are wrapped between words; in a pipe no cell is wrapped, so that a row
+can be searched for. With ``--wide`` a table has every column, and each row is one line.
 """
 
 import json
@@ -28,21 +28,30 @@ AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 Limit = Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Maximum number of rows.")]
 #: A column: a key, or a key and the function that formats its value.
 Plain = str | tuple[str, Callable[[Any], Any]]
-#: Seconds of each unit of an age, the largest first.
 #: A generated id, and the prefix of it that is shown.
 FULL_ID = re.compile(r"\b([a-z]+-[0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b")
 #: Placeholder for an empty cell in a pipe, so that later columns keep their position.
 EMPTY_CELL = "-"
+#: The width of a table in a pipe, whose reader is often a pager or a mail.
+PIPE_WIDTH = 100
+NOTE_INDENT = " " * 4
 
 
 @dataclass(frozen=True)
 class Extra:
-    """A column that only ``--wide`` and pipes have."""
+    """A column that only ``--wide`` has."""
 
     column: Plain
 
 
-Column = Plain | Extra
+@dataclass(frozen=True)
+class Note:
+    """The last main column, which has sentences. If the table is too wide with them, each stands below its row."""
+
+    column: Plain
+
+
+Column = Plain | Extra | Note
 
 
 @dataclass(frozen=True)
@@ -73,19 +82,44 @@ def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as
         return
     if title:
         print(_bold(title))
-    all_columns = is_wide() or not is_window()
-    wanted = dict(columns) if all_columns else _visible_columns(columns, rows)
+    wanted = dict(columns) if is_wide() else _visible_columns(columns, rows)
     table = [list(wanted), *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows)]
-    if all_columns:
-        head, *body = ([line] for line in layout.unfolded([[cell or EMPTY_CELL for cell in row] for row in table]))
+    if is_wide():
+        head, *body = _one_line_each(table)
     else:
-        table = [[shortened(cell) for cell in row] for row in table]
-        widths = layout.fit_widths(table, window())
-        head, *body = (layout.lines(row, widths) for row in table)
+        head, *body = _fitted(table, has_notes=isinstance([*wanted.values()][-1], Note))
     print("\n".join([*map(_bold, head), *(line for row in body for line in row)]))
 
 
-def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
+def _one_line_each(table: Sequence[Sequence[str]]) -> list[list[str]]:
+    return [[line] for line in layout.unfolded([[cell or EMPTY_CELL for cell in row] for row in table])]
+
+
+def _fitted(table: list[list[str]], *, has_notes: bool) -> list[list[str]]:
+    """Return the lines of each row, the headings first, for the width of the output."""
+    room = line_width()
+    has_ids = all(FULL_ID.fullmatch(row[0]) for row in table[1:])
+    if is_window() or layout.width_of(table) > room:
+        table = [[shortened(cell) for cell in row] for row in table]
+    if not has_notes or layout.width_of(table) <= room:
+        return _laid_out(table)
+    if has_ids and not is_window():  # scripts take the first word of each line for an id
+        return _one_line_each(layout.with_last_column_cut(table, room))
+    found = _laid_out([row[:-1] for row in table])
+    for lines, row in zip(found[1:], table[1:], strict=True):
+        if row[-1]:
+            lines.extend(NOTE_INDENT + line for line in layout.fold(row[-1], room - len(NOTE_INDENT)))
+    return found
+
+
+def _laid_out(table: Sequence[Sequence[str]]) -> list[list[str]]:
+    if not is_window():
+        return _one_line_each(table)
+    widths = layout.fit_widths(table, window())
+    return [layout.lines(row, widths) for row in table]
+
+
+def show_one(row: Mapping[str, Any], *, as_json: bool, wrap_in_pipe: bool = False) -> None:
     """Print one object, one non-empty field per line, wrapped on a terminal."""
     if as_json:
         print(json.dumps(dict(row), indent=2))
@@ -93,7 +127,7 @@ def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
     fields = {label(key): _named(key, written(value, key)) for key, value in row.items()}
     fields = {key: text for key, text in fields.items() if text}
     width = max(map(len, fields), default=0)
-    room = window() - width - len(layout.GAP) if is_window() else sys.maxsize
+    room = line_width() - width - len(layout.GAP) if is_window() or wrap_in_pipe else sys.maxsize
     for key, text in fields.items():
         first, *rest = (line for part in text.splitlines() for line in layout.fold(part, room))
         print(
@@ -114,6 +148,11 @@ def is_window() -> bool:
 def window() -> int:
     """Return how many characters fit on a line of the terminal."""
     return shutil.get_terminal_size().columns
+
+
+def line_width() -> int:
+    """Return how many characters fit on a line of the output, on a terminal or in a pipe."""
+    return window() if is_window() else PIPE_WIDTH
 
 
 def shortened(text: str) -> str:
@@ -138,7 +177,7 @@ def flag(value: Any) -> str:
 
 
 def _plain(column: Column) -> tuple[str, Callable[[Any], Any]]:
-    definition = column.column if isinstance(column, Extra) else column
+    definition = column.column if isinstance(column, Extra | Note) else column
     return (definition, lambda value: value) if isinstance(definition, str) else definition
 
 

@@ -39,6 +39,11 @@ def label(key: str) -> str:
     return printable(key.removesuffix("_at").removesuffix("_mb").removesuffix("_seconds").replace("_", " "))
 
 
+def in_words(code: str | None) -> str:
+    """Write a state such as ``up_to_date`` as words."""
+    return (code or "").replace("_", " ")
+
+
 def moment(stamp: str | None) -> str:
     """Format a timestamp to the second, in UTC; None is empty."""
     return parse_stamp(stamp).strftime("%Y-%m-%d %H:%M:%S") if stamp else ""

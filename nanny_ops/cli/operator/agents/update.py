@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, show, show_one
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.update import Update
 
@@ -21,8 +21,8 @@ COLUMNS: dict[str, Column] = {
     "agent": "agent_id",
     "version": "version",
     "state": "state",
-    "why": "reason",
     "when": ("created_at", age),
+    "result": Note("reason"),
 }
 Order = Annotated[str, id_argument("UPDATE", "updates")]
 

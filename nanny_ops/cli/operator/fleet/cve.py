@@ -15,7 +15,7 @@ from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, pick
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, printable, show, show_one, warn
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, printable, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import join_first
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound, SettingsError
@@ -45,24 +45,28 @@ URGENCY: dict[str, Column] = {
     "cve": "cve",
     "exploited": ("exploited", lambda exploited: "yes" if exploited else ""),
     "severity": "severity",
-    "epss": ("epss", _percent),
+    "exploit chance": ("epss", _percent),
 }
 FINDING: dict[str, Column] = {
     "state": ("state", lambda state: STATE_WORDS.get(state, state)),
     "package": "package",
     "version": "version",
     "fixed in": "fixed_version",
-    "note": "note",
+    "note": Note("note"),
     "first seen": Extra(("first_seen_at", age)),
 }
-COLUMNS = URGENCY | {"packages": "packages", "hosts and guests": ("targets", _states), "summary": Extra("summary")}
+COLUMNS = URGENCY | {
+    "packages": "packages",
+    "hosts and guests": Note(("targets", _states)),
+    "summary": Extra("summary"),
+}
 TARGET_COLUMNS: dict[str, Column] = {
     "target": "where",
     "system": "system",
     "open": "open",
     "exploited": "exploited",
     "coverage": ("coverage", lambda coverage: coverage.replace("_", " ")),
-    "why": "why",
+    "note": Note("why"),
     "not covered": Extra("not_covered"),
     "checked": Extra(("checked_at", age)),
 }

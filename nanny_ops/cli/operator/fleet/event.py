@@ -10,7 +10,7 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.list_follower import Every, Watched, tail
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, moment, show
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, moment, show
 from nanny_ops.cli.terminal.value_format import label, written
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
@@ -25,7 +25,7 @@ COLUMNS: dict[str, Column] = {
     "object": Extra("object"),
     "node": "node",
     "cluster": Extra("cluster_name"),
-    "more": "more",
+    "details": Note("more"),
     "order": Extra("order"),
 }
 #: Fields of events that have their own columns.

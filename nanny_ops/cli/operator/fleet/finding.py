@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show, warn
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, show, warn
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.finding import TOPICS, Finding, FindingState
 
@@ -21,7 +21,7 @@ COLUMNS: dict[str, Column] = {
     "name": "name",
     "state": "state",
     "first seen": ("first_seen_at", age),
-    "detail": "detail",
+    "detail": Note("detail"),
     "id": Extra("id"),
     "mute ends": Extra(("muted_until", age)),
     "reason": Extra("muted_reason"),

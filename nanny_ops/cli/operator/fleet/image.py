@@ -9,21 +9,22 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, is_wide, is_window, show, warn
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, is_wide, show, warn
+from nanny_ops.cli.terminal.value_format import in_words
 from nanny_ops.protocol.views.image import ImageRow, ImageState
 
 app = Noun("Container images of guests, and their updates.", cls=with_default("list"), no_args_is_help=False)
 COLUMNS: dict[str, Column] = {
     "guest": "who",
     "project": "project",
-    "service": Extra("service"),  # or a narrow window has no room for the state
-    "image": "image",
-    "state": "state",
+    "service": Extra("service"),
+    "image": "shown_image",
+    "state": ("state", in_words),
     "version": "versions",
-    "newer tags": "newer_tags",
+    "newer tags": Extra("newer_tags"),
     "first seen": Extra(("first_seen_at", age)),
     "release notes": Extra("notes_url"),
-    "why": "remark",
+    "note": Note("remark"),
 }
 
 
@@ -41,16 +42,18 @@ def list_images(
     show([asdict(row) | ({} if as_json else _in_words(row)) for row in found], COLUMNS, as_json=as_json)
     if not (as_json or found or state):
         warn("Only a check of a guest finds its containers; 'nanny-ops patch GUEST --dry-run' checks one now.")
-    left = sum(bool(row.why) for row in found if row.may_have_update)
-    if left and not as_json and is_window() and not is_wide():  # the column 'why' is the first that a window loses
-        warn(f"A patch leaves {left} of these images; '--wide' shows all reasons.")
     if not as_json and any(row.state == "unchecked" for row in found):
         warn("No registry was asked for the unchecked images. An admin switches that on with 'nanny-ops image enable'.")
 
 
 def _in_words(row: ImageRow) -> dict[str, str]:
-    words = {"versions": row.versions(), "newer_tags": row.newer_tags(), "remark": row.remark()}
-    return {"who": f"{row.vmid} {row.name}", **words}
+    image, remark = row.image, row.remark()
+    if not is_wide():
+        image = row.image.rpartition("/")[2]  # registry and owner would take half of the line
+        if row.newer_tags():
+            remark = f"{remark} Newer tags: {row.newer_tags()}.".strip()
+    words = {"versions": row.versions(), "newer_tags": row.newer_tags(), "remark": remark}
+    return {"who": f"{row.vmid} {row.name}", "shown_image": image, **words}
 
 
 @app.command()

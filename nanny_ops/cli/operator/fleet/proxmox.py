@@ -15,7 +15,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.list_follower import Every, Watched, follow
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, pick, to_vmid
 from nanny_ops.cli.operator.support.short_id import id_argument
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, show
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, moment, show
 from nanny_ops.client import Client
 from nanny_ops.client.fleet import InventoryNoun
 from nanny_ops.errors import NotFound, SettingsError
@@ -59,13 +59,13 @@ NODES: dict[str, Column] = {
     "node": "name",
     "cluster": "cluster_name",
     "status": "status",
-    "since": Extra(("since", age)),
+    "status since": Extra(("since", age)),
     "cpu": "cpu",
     "memory": "memory",
     "disk": "disk",
     "ip": Extra("ip"),
     "version": ("pve_version", release),
-    "not known": "not_known",
+    "missing data": "not_known",
     "reported": Extra(("updated_at", age)),
 }
 GUESTS: dict[str, Column] = {
@@ -74,7 +74,7 @@ GUESTS: dict[str, Column] = {
     "name": "name",
     "node": "node",
     "status": "status",
-    "since": Extra(("since", age)),
+    "status since": Extra(("since", age)),
     "updates": ("upkeep", waiting),
     "cpu": Extra("cpu"),
     "memory": Extra("memory"),
@@ -82,8 +82,8 @@ GUESTS: dict[str, Column] = {
     "pool": Extra("pool"),
     "ostype": Extra("ostype"),
     "tags": "tags",
-    "not known": "not_known",
-    "gone": ("gone_at", age),
+    "missing data": "not_known",
+    "deleted": ("gone_at", age),
 }
 STORAGES: dict[str, Column] = {
     "storage": "name",
@@ -92,7 +92,7 @@ STORAGES: dict[str, Column] = {
     "kind": "kind",
     "status": "status",
     "used": ("used", size),
-    "of": ("total", size),
+    "size": ("total", size),
     "full": ("used_fraction", percent),
     "shared": Extra("shared"),
     "content": Extra("content"),
@@ -101,10 +101,10 @@ TASKS: dict[str, Column] = {
     "task": "id",
     "failed": ("started_at", age),
     "kind": "kind",
-    "about": "about",
+    "object": "about",
     "node": "node",
     "user": Extra("user"),
-    "error": "status",
+    "error": Note("status"),
 }
 InCluster = Annotated[str, typer.Option("--cluster", help="Only in this cluster: id or name.")]
 OnNode = Annotated[str, typer.Option("--node", help="Only on this node.")]

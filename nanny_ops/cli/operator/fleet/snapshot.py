@@ -14,8 +14,8 @@ from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.operator.support.short_id import UUID
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, moment, show, show_one
-from nanny_ops.cli.terminal.value_format import printable
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, moment, show, show_one
+from nanny_ops.cli.terminal.value_format import in_words, printable
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.operation import GOOD
@@ -25,16 +25,16 @@ from nanny_ops.protocol.snapshot import PREFIX, SnapshotKind, SnapshotRow, Snaps
 
 app = Noun("Snapshots and backups made by orders.")
 COLUMNS: dict[str, Column] = {
-    "name": "name",
+    "snapshot": "name",
     "guest": "who",
     "node": Extra("node"),
-    "state": "state",
-    "there": ("there", lambda value: flag(value) or "?"),
-    "looked": Extra(("checked_at", age)),
-    "made": ("made_at", age),
-    "goes": Extra(("expires_at", age)),
+    "state": ("state", in_words),
+    "exists": ("there", lambda value: flag(value) or "?"),
+    "checked": Extra(("checked_at", age)),
+    "created": ("made_at", age),
+    "expires": ("expires_at", age),
     "order": Extra("operation_id"),
-    "why": "why",
+    "note": Note("why"),
 }
 REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "state", "order": "order", "why": "why"}
 KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
@@ -154,7 +154,7 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
         "node": row.node,
         "storage": row.storage,
         "state": row.state,
-        "is there": (flag(row.there) or "nobody knows") + as_of,
+        "exists": (flag(row.there) or "unknown") + as_of,
         "why": row.why,
         "made": f"{moment(row.made_at)} UTC" if row.made_at else None,
         "before": row.operation_id,
@@ -172,7 +172,7 @@ def _row(row: SnapshotRow) -> dict[str, Any]:
 def _print_pruning(response: Pruning) -> None:
     rows = [row for order in response.orders for row in _removals(order, dry=response.dry)]
     if rows:
-        show(rows, REMOVALS, as_json=False, title="Would go" if response.dry else "Snapshots")
+        show(rows, REMOVALS, as_json=False, title="Would be removed" if response.dry else "Snapshots")
     elif response.spared:
         typer.echo(f"Nothing {'would be' if response.dry else 'is'} removed: the snapshots that are due have to stay.")
     else:

@@ -8,11 +8,11 @@ import typer
 
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, age, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Note, age, show, show_one
 from nanny_ops.protocol.overview import FleetOverview, NextRun
 
 app = Noun()
-COLUMNS: dict[str, Column] = {"level": "level", "what": "title", "detail": "detail", "page": Extra("url")}
+COLUMNS: dict[str, Column] = {"level": "level", "what": "title", "detail": Note("detail"), "page": Extra("url")}
 LEVELS = {"bad": "problem", "warn": "warning"}
 UPDATES = {"security": "with security updates", "pending": "with other updates", "up_to_date": "up to date"}
 
@@ -34,7 +34,7 @@ def status(as_json: AsJson = False) -> None:
     else:
         typer.echo("Nothing needs attention.")
     typer.echo()
-    show_one(_summary(found), as_json=False)
+    show_one(_summary(found), as_json=False, wrap_in_pipe=True)
 
 
 def _summary(found: FleetOverview) -> dict[str, str]:

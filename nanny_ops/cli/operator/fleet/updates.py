@@ -9,7 +9,9 @@ import typer
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, print_lines, show
+from nanny_ops.cli.terminal import layout
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, line_width, print_lines, show
+from nanny_ops.cli.terminal.value_format import in_words
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.text.plural import at_least, counted
@@ -18,18 +20,18 @@ from nanny_ops.protocol.views.upkeep import Support, UpkeepState
 
 app = Noun("Pending updates and restarts.", cls=with_default("list"), no_args_is_help=False)
 COLUMNS: dict[str, Column] = {
-    "target": "who",
+    "guest or host": "who",
     "node": Extra("node"),
-    "state": "state",
+    "state": ("state", in_words),
     "pending": "pending",
     "security": "security",
     "application": "application",
     "skipped": Extra("left"),
-    "restart": "restart",
+    "needs restart": "restart",
     "system": Extra("system"),
-    "fixes until": Extra("until"),
+    "supported until": Extra("until"),
     "checked": ("looked_at", age),
-    "why": "why",
+    "note": Note("why"),
 }
 
 
@@ -64,7 +66,7 @@ def list_updates(
     left_alone = kept_by.line((row["name"], row["kept_by"]) for row in found if row.get("kept_by"))
     if rows or not left_alone:
         show(rows, columns, as_json=False)
-    print_lines([left_alone])
+    print_lines(layout.fold(left_alone, line_width()))
 
 
 def waiting(kept: Mapping[str, Any] | None) -> str:

@@ -11,19 +11,21 @@ import typer
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal import prompt, text_input
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, flag, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, show, show_one
 from nanny_ops.errors import ServiceFailed, SettingsError, ValidationFailed
 from nanny_ops.protocol.logic.mail_account import MailAccount
-from nanny_ops.protocol.notification import NotificationRule, NotificationTarget
+from nanny_ops.protocol.notification import HEARTBEAT, NotificationRule, NotificationTarget
 from nanny_ops.protocol.text import text_file
 
-app = Noun("Send the report and failures by mail, push, chat or webhook.")
+app = Noun("Send the report and failures by mail, push, chat or webhook; call a heartbeat.")
 #: The rule ``report`` has the name ``digest`` in the API.
 RULES = {"report": "digest", **{rule: rule for rule in get_args(NotificationRule)}}
 MAIL_RULES = ["digest", "failures"]
 
 
 def _name_rules(rules: list[NotificationRule]) -> str:
+    if not rules:  # every other target has one
+        return HEARTBEAT
     return ", ".join("report" if rule == "digest" else rule for rule in rules)
 
 
@@ -34,9 +36,9 @@ COLUMNS: dict[str, Column] = {
     "rules": ("rules", _name_rules),
     "events": ("events", ", ".join),
     "enabled": ("enabled", flag),
-    "pending": "pending",
+    "unsent": "pending",
     "last sent": ("last_sent_at", age),
-    "error": "last_error",
+    "error": Note("last_error"),
     "id": Extra("id"),
 }
 LOG_COLUMNS: dict[str, Column] = {
@@ -44,11 +46,12 @@ LOG_COLUMNS: dict[str, Column] = {
     "status": "status",
     "attempts": "attempts",
     "title": ("message", lambda message: message["title"]),
-    "error": "error",
+    "error": Note("error"),
 }
 Name = Annotated[str, typer.Argument(help="The target's name.")]
 UrlFile = Annotated[Path | None, typer.Option(help="File with a URL; - to type or pipe it.")]
 SecretFile = Annotated[Path | None, typer.Option(help="File with a webhook's signing secret.")]
+Heartbeat = Annotated[bool, typer.Option("--heartbeat", help="Call Healthchecks or Uptime Kuma regularly.")]
 Rules = Annotated[
     list[str] | None,
     typer.Option("--rule", help="report, failures, changes, all, cves-weekly, cves-monthly; repeatable."),
@@ -76,17 +79,25 @@ def add(
     rules: Rules = None,
     events: Events = None,
     secret_file: SecretFile = None,
+    heartbeat: Heartbeat = False,
     as_json: AsJson = False,
 ) -> None:
-    """Add a mail address (report, failures), or a URL that is asked for (failures)."""
+    """Add a mail address (report, failures), or a URL that is asked for (failures, or a heartbeat)."""
     if "://" in name:
         raise SettingsError("Give a name, such as on-call; the URL is asked for, or read from --url-file.")
     account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
+    if heartbeat and (mail or rules or events or secret_file):
+        raise SettingsError("A heartbeat takes only a URL. Add another notification for mail, rules and events.")
     url = _url(account, password_file, url_file) or _read(Path("-"), "URL")
     body = {"name": name, **({"rules": MAIL_RULES} if mail else {}), **_fields(url, secret_file, rules, events)}
+    if heartbeat:
+        body["heartbeat"] = True
     with connect() as client:
-        _print(client.add_notification_target(body), "Added", as_json=as_json)
-    if mail and not as_json:
+        added = client.add_notification_target(body)
+    _print(added, "Added", as_json=as_json)
+    if added.advice and not as_json:
+        typer.echo(added.advice)
+    if (mail or heartbeat) and not as_json:
         typer.echo(f"Try it: nanny-ops notification test {shlex.quote(name)}")
 
 
@@ -128,7 +139,10 @@ def change(
     if not fields and enabled is None:
         raise SettingsError("Give what to change, such as --rule report or --disable.")
     with connect() as client:
-        _print(client.change_notification_target(name, {**fields, "enabled": enabled}), "Changed", as_json=as_json)
+        changed = client.change_notification_target(name, {**fields, "enabled": enabled})
+    _print(changed, "Changed", as_json=as_json)
+    if url_file and changed.advice and not as_json:
+        typer.echo(changed.advice)
 
 
 @app.command("test")
@@ -189,6 +203,8 @@ def _url(account: MailAccount, password_file: Path | None, url_file: Path | None
 def _fields(url: str, secret: Path | None, rules: list[str] | None, events: list[str] | None) -> dict[str, object]:
     rules, events = _words(rules), _words(events)
     for rule in rules:
+        if rule == HEARTBEAT:
+            raise SettingsError("A heartbeat is no rule; add one with: nanny-ops notification add NAME --heartbeat")
         if rule not in RULES:
             raise SettingsError(
                 f"There is no rule {rule!r}; use report, failures, changes, all, cves-weekly or cves-monthly."

@@ -17,7 +17,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, moment, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, moment, show, show_one
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
@@ -38,8 +38,8 @@ COLUMNS: dict[str, Column] = {
     "target": "where",
     "host": "host",
     "state": "state",
-    "why": "reason",
     "when": ("created_at", age),
+    "result": Note("reason"),
 }
 #: ``nanny-ops snapshot prune`` places prunes, many with one request, and a maintenance places drains.
 PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]

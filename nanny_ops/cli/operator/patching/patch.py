@@ -33,7 +33,7 @@ COLUMNS: dict[str, Column] = {
     "target": "where",
     "host": "host",
     "state": "state",
-    "pkgs": "package_count",
+    "packages": "package_count",
     "when": ("created_at", age),
     "batch": Extra("batch_id"),
     "reason": Extra("reason"),

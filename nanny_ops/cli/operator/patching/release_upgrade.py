@@ -16,7 +16,7 @@ from nanny_ops.cli.operator.support.name_lookup import ALL
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, print_lines, show, show_one, warn
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, print_lines, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
@@ -37,12 +37,12 @@ app = Noun(
     no_args_is_help=False,
 )
 COLUMNS: dict[str, Column] = {
-    "target": "who",
+    "guest or host": "who",
     "node": Extra("node"),
     "system": "system",
     "state": "state",
     "checked": ("checked_at", age),
-    "details": "summary",
+    "details": Note("summary"),
 }
 MAX_WAIT_MINUTES = repair_wait.MAX_SECONDS // 60
 Words = list[str] | None

@@ -17,7 +17,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import BY_NAME, id_argument
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, show
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, show
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
@@ -28,8 +28,8 @@ COLUMNS: dict[str, Column] = {
     "rollout": "id",
     "name": "name",
     "state": "state",
-    "targets": ("counts", format_counts),
     "created": ("created_at", age),
+    "targets": Note(("counts", format_counts)),
 }
 ACTIONS: dict[RolloutAction, str] = {
     "pause": "Pause a rollout; no further order starts.",
