@@ -10,7 +10,7 @@ from functools import partial
 import structlog
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
 
-from nanny_ops.control.admin import retention, runtime_setting
+from nanny_ops.control.admin import dependency, retention, runtime_setting
 from nanny_ops.control.agents.store import duplicate_store
 from nanny_ops.control.applications.refresh import Refresher
 from nanny_ops.control.assistant.fleet_watch import FleetWatch
@@ -21,6 +21,7 @@ from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.notifications import cve_report as cve_message
+from nanny_ops.control.notifications import heartbeat
 from nanny_ops.control.orders import breaker, leases, lifecycle, relocation
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store.breaker_store import open_count
@@ -63,7 +64,7 @@ class Ticker:
     #: Ends and returns orders whose result follows from other reports; runs before orders expire.
     complete: Callable[[Tx, datetime], list[StoredOrder]]
     clock: Callable[[], datetime] = now
-    #: Beats after each sweep of the schedules; ``/health`` reads it.
+    #: Beats after each sweep of the schedules; ``/health`` and heartbeats read it.
     schedule_pulse: Pulse = field(default_factory=Pulse)
 
 
@@ -96,6 +97,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         job = _guarded(partial(tick, ticker))
         scheduler.add_job(job, Every(FLEET_INTERVAL), next_run_time=first)
     scheduler.add_job(_guarded(partial(_watch_nodes, ticker)), Every(node_watch.INTERVAL))
+    scheduler.add_job(_guarded(partial(_call_heartbeats, ticker)), Every(heartbeat.TICK))
     watch = FleetWatch(ticker.database, ticker.settings, ticker.clock)
     scheduler.add_job(_guarded(watch.tick), Every(FLEET_INTERVAL))
     address = AddressWatch(ticker.database, ticker.settings, ticker.clock)
@@ -116,6 +118,12 @@ async def follow_clock(scheduler: AsyncIOScheduler) -> float:
 async def _advance_schedules(ticker: Ticker) -> None:
     await schedule_tick.advance_schedules(ticker.database, ticker.clock)
     ticker.schedule_pulse.beat()
+
+
+async def _call_heartbeats(ticker: Ticker) -> None:
+    """Call them from the same timers as the schedules, so that they stop if these do."""
+    own_problem = partial(dependency.own_problem, ticker.database, ticker.settings, ticker.schedule_pulse)
+    await heartbeat.call_due(ticker.database, ticker.clock, own_problem)
 
 
 async def _expire(ticker: Ticker) -> None:

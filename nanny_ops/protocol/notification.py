@@ -14,6 +14,8 @@ Url = Annotated[str, MinLen(1), MaxLen(2000)]
 Secret = Annotated[str, MinLen(16), MaxLen(256)]
 Rules = Annotated[list[NotificationRule], MinLen(1), MaxLen(8)]
 Patterns = Annotated[list[Annotated[str, MaxLen(64)]], MaxLen(50)]
+#: The type of a target that gets no messages, but regular calls.
+HEARTBEAT = "heartbeat"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,6 +32,9 @@ class NotificationRequest:
     #: Kinds of events or patterns such as ``rollout.*``; empty for all.
     events: Patterns = field(default_factory=list)
     enabled: bool = True
+    #: Whether ``url`` is a check of Healthchecks or a push monitor of Uptime Kuma, which is called regularly and after
+    #: each run. A heartbeat takes no rules, events or secret.
+    heartbeat: bool = False
     team_id: Annotated[str, MaxLen(64)] = ""
 
 
@@ -48,14 +53,14 @@ class NotificationChange:
 
 @dataclass(frozen=True, kw_only=True)
 class NotificationTarget:
-    """A target. ``address`` is a webhook's origin or the name of a service; the URL is never shown."""
+    """A target. ``address`` is the origin of its URL or the name of a service; the URL is never shown."""
 
     __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
     team_id: str
     name: str
-    #: ``webhook`` or ``apprise``.
+    #: ``webhook``, ``apprise``, or ``heartbeat``, which has no rules.
     type: str
     address: str
     rules: list[NotificationRule]
@@ -69,6 +74,8 @@ class NotificationTarget:
     recipients: list[str] = field(default_factory=list)
     #: Only in the response to the request that generated it.
     secret: str | None = field(default=None, repr=False)
+    #: What to set in the monitor of a heartbeat; a warning for a webhook that has the URL of a monitor.
+    advice: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

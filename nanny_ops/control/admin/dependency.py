@@ -15,6 +15,7 @@ from nanny_ops.control.fleet import fleet
 from nanny_ops.control.llm import anthropic, openai
 from nanny_ops.control.settings import ModelSettings, Settings
 from nanny_ops.control.support import remote_json
+from nanny_ops.control.support.pulse import STALLED, Pulse
 from nanny_ops.errors import NannyError
 
 Status = Literal["healthy", "degraded", "unhealthy", "not_configured"]
@@ -79,6 +80,18 @@ class Checker:
 async def check_database(database: Database) -> Dependency:
     """Send the database a query."""
     return await _measure(_ping(database))
+
+
+async def own_problem(database: Database, settings: Settings, schedule_pulse: Pulse) -> str:
+    """Return why this control plane is unhealthy although it serves requests, else an empty string."""
+    if problem := await storage_problem(database, settings):
+        return problem
+    if schedule_pulse.has_stalled():
+        return (
+            f"The schedules have not been checked for {STALLED // 60} minutes or more, so no run begins."
+            " Look for the cause in the control plane's log, and restart it."
+        )
+    return ""
 
 
 async def storage_problem(database: Database, settings: Settings) -> str:

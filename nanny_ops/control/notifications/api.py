@@ -3,14 +3,17 @@
 from typing import Any
 
 from nanny_ops.control.accounts import audit
+from nanny_ops.control.admin.dependency import own_problem
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.notifications import message, outbox, sender
+from nanny_ops.control.notifications import heartbeat, message, outbox, sender
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
-from nanny_ops.control.state import Control
+from nanny_ops.control.notifications.store import Target
+from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.notification import (
+    HEARTBEAT,
     DeliveryStatus,
     NotificationChange,
     NotificationDelivery,
@@ -30,7 +33,7 @@ async def create_notification_target(
 ) -> NotificationTarget:
     """Add a target. The URL is never shown again, and a generated secret only here. Needs the role admin."""
     person.team_for("admin", named=body.team_id)
-    endpoint = await sender.check(body.url)
+    endpoint = await sender.check(body.url, is_heartbeat=body.heartbeat)
     return await control.database.write(
         lambda tx: notification_target.create(tx, person, body, endpoint, control.clock())
     )
@@ -59,8 +62,8 @@ async def change_notification_target(
     target: str, body: NotificationChange, person: AsPerson, control: Control
 ) -> NotificationTarget:
     """Change a target. Needs the role admin."""
-    await control.database.read(lambda tx: notification_target.writable(tx, person, target))
-    endpoint = await sender.check(body.url) if body.url else None
+    row = await control.database.read(lambda tx: notification_target.writable(tx, person, target))
+    endpoint = await sender.check(body.url, is_heartbeat=row.type == HEARTBEAT) if body.url else None
     changed = await control.database.write(
         lambda tx: notification_target.change(tx, person, target, body, endpoint, control.clock())
     )
@@ -76,20 +79,26 @@ async def delete_notification_target(target: str, person: AsPerson, control: Con
 
 @router.post("/{target}/test")
 async def send_test_notification(target: str, person: AsPerson, control: Control) -> NotificationDelivery:
-    """Send a test message now, without retries; ``status`` shows whether it was accepted. Needs the role admin."""
+    """Send a test message now, without retries; ``status`` shows whether it was accepted. Needs the role admin.
+
+    A heartbeat is called with the present state, and ``status`` is also ``failed`` if that state is a failure.
+    """
     now = control.clock()
     row = await control.database.read(lambda tx: notification_target.writable(tx, person, target))
     await control.database.write(lambda tx: audit.note(tx, "notification.test", row.id, now, row.team_id))
     sample = message.sample(row.name, now)
-    error = await outbox.attempt(control.database, row, sample, now)
-    reason = error.message if error else ""
-    await control.database.write(lambda tx: notification_target.record_test(tx, row.id, reason, now))
+    if row.type == HEARTBEAT:
+        reason = await _test_heartbeat(control, row)
+    else:
+        error = await outbox.attempt(control.database, row, sample, now)
+        reason = error.message if error else ""
+        await control.database.write(lambda tx: notification_target.record_test(tx, row.id, reason, now))
     return NotificationDelivery(
-        status="failed" if error else "sent",
+        status="failed" if reason else "sent",
         attempts=1,
         error=reason,
         created_at=sample.timestamp,
-        sent_at=None if error else sample.timestamp,
+        sent_at=None if reason else sample.timestamp,
         message=sample.to_notification(),
     )
 
@@ -113,3 +122,12 @@ async def list_notification_deliveries(
         )
     )
     return paging.of([outbox.to_response(delivery) for delivery in found], total)
+
+
+async def _test_heartbeat(control: State, target: Target) -> str:
+    """Return why a heartbeat fails. An unhealthy control plane makes no call, which would end the monitor's alert."""
+    if problem := await own_problem(control.database, control.settings, control.schedule_pulse):
+        reason = f"{heartbeat.WITHHELD} {problem}"
+        await control.database.write(lambda tx: notification_target.record_test(tx, target.id, reason, control.clock()))
+        return reason
+    return await heartbeat.call(control.database, target, control.clock)

@@ -14,7 +14,7 @@ from nanny_ops.control.notifications import api as notification_api
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.errors import Forbidden, ValidationFailed
 from nanny_ops.protocol.logic.mail_account import MailAccount
-from nanny_ops.protocol.notification import NotificationChange, NotificationRequest, NotificationTarget
+from nanny_ops.protocol.notification import HEARTBEAT, NotificationChange, NotificationRequest, NotificationTarget
 from nanny_ops.protocol.text.plural import counted
 
 router = make_router()
@@ -32,7 +32,7 @@ RULES = {
 
 
 @router.get("/notifications")
-@directory.page("Notifications", MANUAL, also="mail email smtp ntfy webhook alerts")
+@directory.page("Notifications", MANUAL, also="mail email smtp ntfy webhook alerts heartbeat healthchecks kuma")
 async def show_notifications(visit: AsVisit, paging: Paging) -> Response:
     """List targets."""
     listed = await notification_api.list_notification_targets(visit.person, visit.control, paging)
@@ -41,7 +41,7 @@ async def show_notifications(visit: AsVisit, paging: Paging) -> Response:
 
 @router.get("/notifications/new")
 @directory.page("New notification", MANUAL, role="admin")
-async def show_new_notification(visit: AsVisit, by: Literal["mail", "url"] = "mail") -> Response:
+async def show_new_notification(visit: AsVisit, by: Literal["mail", "url", "heartbeat"] = "mail") -> Response:
     """Show the form for a new target."""
     account = MailAccount(recipients=visit.person.email, server="")
     return visit.render("notification_new.html", by=by, account=account, rules=RULES)
@@ -69,7 +69,8 @@ async def add_notification(visit: AsVisit) -> Response:
     visit.person.team_for("admin", named=sent.get("team_id", ""))
     url = _read_account(sent).to_url() if "server" in sent else sent.get("url", "")
     values = {"name": sent.get("name", "").strip(), "url": url, "team_id": sent.get("team_id", "")}
-    body = parse(NotificationRequest, values | await _read_choice(visit))
+    choice = {"heartbeat": True} if "heartbeat" in sent else await _read_choice(visit)
+    body = parse(NotificationRequest, values | choice)
     added = await notification_api.create_notification_target(body, visit.person, visit.control)
     if added.secret:  # its receiver cannot verify a test before it has the secret
         return visit.render("notification_secret.html", target=added)
@@ -84,7 +85,9 @@ async def change_notification(visit: AsVisit, target: str) -> Response:
     url = _keep_password(_read_account(sent), old).to_url() if "server" in sent else sent.get("url", "").strip()
     is_new = url and url != (old and old.to_url())
     values = {"url": url if is_new else None, "enabled": "enabled" in sent}
-    body = parse(NotificationChange, values | await _read_choice(visit))
+    found = await notification_api.get_notification_target(target, visit.person, visit.control)
+    choice = {} if found.type == HEARTBEAT else await _read_choice(visit)
+    body = parse(NotificationChange, values | choice)
     changed = await notification_api.change_notification_target(target, body, visit.person, visit.control)
     if changed.secret:
         return visit.render("notification_secret.html", target=changed)

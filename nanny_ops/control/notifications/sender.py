@@ -13,11 +13,12 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from functools import partial
 
-from nanny_ops.control.notifications import webhook_body
+from nanny_ops.control.notifications import monitor, webhook_body
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.support import outbound
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
 from nanny_ops.machine.run import run
+from nanny_ops.protocol.notification import HEARTBEAT
 
 SECRET_PREFIX = "whsec_"  # noqa: S105  not a secret itself
 #: Seconds for one message, and how many a control plane sends at once; Apprise takes about 60 MB for each.
@@ -31,7 +32,7 @@ CHAT_ORIGINS = frozenset(
 
 @dataclass(frozen=True)
 class Endpoint:
-    """A checked URL. ``type`` is webhook or apprise, and ``address`` what may be shown of it."""
+    """A checked URL. ``type`` is webhook, apprise or heartbeat, and ``address`` what may be shown of it."""
 
     type: str
     address: str
@@ -39,9 +40,12 @@ class Endpoint:
     secret: str = field(default="", repr=False)
 
 
-async def check(url: str) -> Endpoint:
+async def check(url: str, *, is_heartbeat: bool = False) -> Endpoint:
     """Check a URL without sending anything. Raises ValidationFailed, ServiceTimeout."""
     url = url.strip()
+    if is_heartbeat:
+        url = monitor.check_url(url)
+        return Endpoint(HEARTBEAT, outbound.origin(url), url)
     if "://" not in url or not url.isprintable():
         raise ValidationFailed("url: give one URL, such as https://HOST/PATH or ntfys://HOST/TOPIC.", field="url")
     if url.lower().startswith(("http://", "https://")):

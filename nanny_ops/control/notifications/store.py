@@ -14,11 +14,15 @@ from nanny_ops.control.db.tables.notification import notification_failures as fa
 from nanny_ops.control.db.tables.notification import notification_targets as targets
 from nanny_ops.control.db.tables.proxmox import reporters
 from nanny_ops.control.db.transaction import total_of
+from nanny_ops.protocol.notification import HEARTBEAT
 from nanny_ops.protocol.text.clock import EPOCH
 
 _UNREAD = exists().where(events.c.subject == "fleet:" + targets.c.team_id, events.c.seq > targets.c.last_seq)
 _QUEUED = exists().where(deliveries.c.target_id == targets.c.id, deliveries.c.status == "pending")
-_WORK = select(targets.c.id, targets.c.not_before).where(targets.c.enabled, _UNREAD | _QUEUED).add_columns(_UNREAD)
+_GETS_MESSAGES = targets.c.enabled & (targets.c.type != HEARTBEAT)
+_WORK = select(targets.c.id, targets.c.not_before).where(_GETS_MESSAGES, _UNREAD | _QUEUED).add_columns(_UNREAD)
+_RUN_ENDS = ("rollout.ended", "rollout.halted", "maintenance.ended", "maintenance.halted", "schedule.closed")
+_RUN_HAS_ENDED = _UNREAD.where(events.c.kind.in_(_RUN_ENDS))
 
 
 @dataclass(frozen=True)
@@ -87,6 +91,21 @@ def remove(tx: Tx, target_id: str) -> None:
 def with_work(tx: Tx) -> list[tuple[str, datetime, bool]]:
     """Return targets with unread events or a queue: id, earliest time to send, and whether events are unread."""
     return [(key, not_before, unread) for key, not_before, unread in tx.connection.execute(_WORK)]
+
+
+def due_heartbeats(tx: Tx, now: datetime, latest: datetime) -> list[str]:
+    """Return the heartbeats whose next call is due or planned after ``latest``, or since whose last a run has ended."""
+    is_due = (targets.c.not_before <= now) | (targets.c.not_before > latest) | _RUN_HAS_ENDED
+    query = select(targets.c.id).where(targets.c.enabled, targets.c.type == HEARTBEAT, is_due).order_by(targets.c.id)
+    return list(tx.connection.execute(query).scalars())
+
+
+def has_unsent(tx: Tx, target: Target, before: datetime) -> bool:
+    """Return whether a message from before an instant is pending, or has failed and none was sent since."""
+    lost = (deliveries.c.status == "failed") & (deliveries.c.created_at > (target.last_sent_at or EPOCH))
+    unsent = (deliveries.c.status == "pending") | lost
+    query = select(exists().where(deliveries.c.target_id == target.id, deliveries.c.created_at < before, unsent))
+    return bool(tx.connection.execute(query).scalar())
 
 
 def enqueue(tx: Tx, target_id: str, messages: Sequence[dict[str, Any]], now: datetime) -> None:

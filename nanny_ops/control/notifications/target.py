@@ -14,7 +14,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import ENDS, KINDS
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.notifications import rule, sender
+from nanny_ops.control.notifications import monitor, rule, sender
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.notifications.store import Target
@@ -22,12 +22,16 @@ from nanny_ops.control.support import secret_box
 from nanny_ops.errors import Conflict, NotFound, RecordExists, ValidationFailed
 from nanny_ops.protocol.logic import mail_account
 from nanny_ops.protocol.logic.mail_account import MailAccount
-from nanny_ops.protocol.notification import NotificationChange, NotificationRequest, NotificationTarget
+from nanny_ops.protocol.notification import HEARTBEAT, NotificationChange, NotificationRequest, NotificationTarget
 from nanny_ops.protocol.text.clock import EPOCH, stamp, stamp_optional
 
 MAX_TARGETS = 50
 NAME = re.compile(r"\w[\w .@-]{0,63}")
 PURPOSE = b"notification targets"
+NO_HEARTBEAT = (
+    "This is the URL of a monitor, which takes each message for a success, and gets no calls in between."
+    " Remove it, and add it as a heartbeat (--heartbeat)."
+)
 
 
 def create(
@@ -43,7 +47,9 @@ def create(
         raise RecordExists(f"A target named '{request.name}' exists; change it or choose another name.", field="name")
     if len(names) >= MAX_TARGETS:
         raise Conflict(f"A team can have {MAX_TARGETS} notification targets; remove one first.")
-    target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, created_at=now)
+    if request.heartbeat and request.rules == NotificationRequest(name="", url="").rules:  # none were given
+        request = replace(request, rules=[])
+    target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, endpoint.type, created_at=now)
     notification_store.add(tx, target)
     audit.note(tx, "notification.create", target.id, now, team_id, name=target.name, address=endpoint.address)
     return _apply(tx, target, request, endpoint)
@@ -116,6 +122,7 @@ def to_response(tx: Tx, target: Target) -> NotificationTarget:
         last_sent_at=stamp_optional(target.last_sent_at),
         last_error=target.last_error,
         recipients=account.recipients.split(", ") if (account := account_of(tx, target)) else [],
+        advice=_advice(tx, target),
     )
 
 
@@ -132,9 +139,21 @@ def record_test(tx: Tx, target_id: str, error: str, now: datetime) -> None:
         notification_store.change(tx, target, last_error=error, last_sent_at=target.last_sent_at if error else now)
 
 
+def _advice(tx: Tx, target: Target) -> str:
+    with suppress(Conflict):
+        if target.type == HEARTBEAT:
+            return monitor.advice(endpoint_of(tx, target).url)
+        if target.type == "webhook" and monitor.is_monitor(endpoint_of(tx, target).url):
+            return NO_HEARTBEAT
+    return ""
+
+
 def _apply(
     tx: Tx, target: Target, request: NotificationRequest | NotificationChange, endpoint: Endpoint | None
 ) -> NotificationTarget:
+    if target.type == HEARTBEAT and (request.rules or request.events):
+        name = "rules" if request.rules else "events"
+        raise ValidationFailed(f"{name}: a heartbeat gets no messages; add another notification for them.", field=name)
     for pattern in request.events or ():
         _check_pattern(pattern)
     given = {"rules": request.rules, "events": request.events, "enabled": request.enabled}
@@ -153,7 +172,7 @@ def _set_endpoint(tx: Tx, target: Target, endpoint: Endpoint, secret: str) -> tu
     generated = None
     if secret and endpoint.type != "webhook":
         raise ValidationFailed("secret: only webhooks are signed; leave it out.", field="secret")
-    if not secret and endpoint.type == target.type == "webhook":
+    if not secret and target.sealed and endpoint.type == target.type == "webhook":
         with suppress(Conflict):
             secret = endpoint_of(tx, target).secret
     if not secret and endpoint.type == "webhook":

@@ -143,13 +143,19 @@ class Response:
 
 
 async def request(
-    method: str, url: str, headers: Mapping[str, str], *, cap: int, network: Network = NETWORK
+    method: str,
+    url: str,
+    headers: Mapping[str, str],
+    *,
+    cap: int,
+    body: bytes | None = None,
+    network: Network = NETWORK,
 ) -> Response:
     """Make one request, and follow no redirect. Raises as :func:`fetch`, but not for a status."""
     target = httpx.URL(check_url(url))
     async with (
         _client(target.host, network) as client,
-        aclosing(await _send(client, method, target, network, headers)) as response,
+        aclosing(await _send(client, method, target, network, headers, body)) as response,
     ):
         found = Response(str(target), response.status_code, response.headers)
         if response.has_redirect_location:

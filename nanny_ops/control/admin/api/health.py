@@ -8,12 +8,18 @@ from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from pydantic import BaseModel
 
 from nanny_ops import __version__
-from nanny_ops.control.admin.dependency import Checker, Dependency, DependencyReport, check_database, storage_problem
+from nanny_ops.control.admin.dependency import (
+    Checker,
+    Dependency,
+    DependencyReport,
+    check_database,
+    own_problem,
+    storage_problem,
+)
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.caller import person
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.state import Control, State
-from nanny_ops.control.support.pulse import STALLED
 from nanny_ops.errors import Unavailable
 from nanny_ops.protocol.text.clock import stamp
 
@@ -55,7 +61,7 @@ async def get_health(control: Control) -> JSONResponse:
         "timestamp": stamp(control.clock()),
         "version": __version__,
     }
-    if ready and (problem := await _problem(control)):
+    if ready and (problem := await own_problem(control.database, control.settings, control.schedule_pulse)):
         ready, body = False, body | {"status": "unhealthy", "detail": problem}
     return JSONResponse(body, 200 if ready else 503, headers=None if ready else RETRY)
 
@@ -113,18 +119,6 @@ async def export_process_metrics(control: Control) -> Response:
     control.counts.backlog.set(control.database.backlog)
     control.counts.writable.set(not await storage_problem(control.database, control.settings))
     return Response(generate_latest(control.counts.registry), media_type=CONTENT_TYPE_LATEST)
-
-
-async def _problem(control: State) -> str:
-    """Return why a control plane that serves requests is unhealthy, else an empty string."""
-    if problem := await storage_problem(control.database, control.settings):
-        return problem
-    if control.schedule_pulse.has_stalled():
-        return (
-            f"The schedules have not been checked for {STALLED // 60} minutes or more, so no run begins."
-            " Look for the cause in the control plane's log, and restart it."
-        )
-    return ""
 
 
 async def _database(control: State) -> str:

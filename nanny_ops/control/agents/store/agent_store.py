@@ -98,6 +98,13 @@ def list_teams(tx: Tx) -> list[str]:
     return list(tx.connection.execute(select(agents.c.team_id).distinct().order_by(agents.c.team_id)).scalars())
 
 
+def last_seen_of_team(tx: Tx, team_id: str) -> datetime | None:
+    """Return when an active agent of a team last reported; None if none ever has."""
+    reporting = (agents.c.team_id == team_id) & (agents.c.status == "active") & agents.c.last_seen.is_not(None)
+    query = select(agents.c.last_seen).where(reporting).order_by(agents.c.last_seen.desc()).limit(1)
+    return tx.connection.execute(query).scalar()
+
+
 def of_cluster(tx: Tx, cluster_pk: str, team_id: str) -> list[Agent]:
     """Return the agents of a team's cluster by name, including revoked ones."""
     condition = (agents.c.cluster_pk == cluster_pk) & (agents.c.team_id == team_id)

@@ -26,9 +26,9 @@ class Site:
     hook: Hook
     target_id: str = ""
 
-    def add(self, **fields: Any) -> None:
-        request = NotificationRequest(name="hook", url=f"{self.hook.url}/private", **fields)
-        endpoint = Endpoint("webhook", self.hook.url, request.url)
+    def add(self, url: str = "", **fields: Any) -> None:
+        request = NotificationRequest(name="hook", url=url or f"{self.hook.url}/private", **fields)
+        endpoint = Endpoint("heartbeat" if request.heartbeat else "webhook", self.hook.url, request.url)
         self.target_id = self.database.write_now(
             lambda tx: notification_target.create(tx, ADMIN, request, endpoint, self.now)
         ).id
